@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"lockstep/fsm"
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/apply/topics"
 )
@@ -70,3 +71,17 @@ func (a *Applier) OwnSettings(topic uint64, config map[string]string) (uuid [16]
 
 // WithFillers counts the broker's topics that may have fillers.
 func (a *Applier) WithFillers() int { return a.topics.WithFillers() }
+
+// followCatalog deletes and creates the broker's topics after an entry of the catalog's Raft log. Both steps visit every topic, so
+// they run once for an entry, however many commands it has. f.mu is held.
+func (f *feeder) followCatalog(results []fsm.Result) {
+	applied := func(kinds ...fsm.Kind) bool {
+		return slices.ContainsFunc(results, func(r fsm.Result) bool { return r.Verdict == fsm.Done && slices.Contains(kinds, r.Kind) })
+	}
+	if applied(fsm.KindTopicClosed) {
+		f.a.topics.RemoveDeleted(f.suspension.reader, f.machine.Catalog.WasDeleted)
+	}
+	if applied(fsm.KindTopicOpened, fsm.KindTopicConfigured, fsm.KindPlaceGroup) {
+		f.a.topics.CreateCatalogTopics(f.machine.Catalog)
+	}
+}

@@ -245,6 +245,9 @@ func (f *feeder) dispatch(a fsm.Applied, entryBytes int) {
 			f.lanes[items[0].TP].push(backlog.Committed(&items[0]), entryBytes)
 		}
 	}
+	if f.machine.Catalog != nil {
+		f.followCatalog(a.Results)
+	}
 }
 
 // dispatchCommand applies a command to the broker's topics and the lanes. f.mu is held.
@@ -270,10 +273,6 @@ func (f *feeder) dispatchCommand(index uint64, r *fsm.Result) {
 		}
 	case r.Kind == fsm.KindTruncate && r.Verdict == fsm.Done:
 		f.truncate(index, r)
-	case r.Kind == fsm.KindTopicClosed && r.Verdict == fsm.Done:
-		f.a.topics.RemoveDeleted(f.suspension.reader, f.machine.Catalog.WasDeleted)
-	case (r.Kind == fsm.KindTopicOpened || r.Kind == fsm.KindTopicConfigured || r.Kind == fsm.KindPlaceGroup) && r.Verdict == fsm.Done:
-		f.a.topics.CreateCatalogTopics(f.machine.Catalog)
 	}
 }
 

@@ -85,7 +85,7 @@ func (k *Keeper) bind(id uint64, b Binding) error {
 		b.Deletion = k.bound.pruned.lastDeletion.Add(1)
 	}
 	b.FormerNotes = k.formerNotes(id, old, b)
-	if err := k.bound.Put(id, b); err != nil {
+	if err := k.bound.PutTogether(id, b); err != nil {
 		return fmt.Errorf("store the binding of topic %s: %w", b.Name, err)
 	}
 	k.mu.Lock()

@@ -1,11 +1,22 @@
 package topics
 
 import (
+	"context"
 	"errors"
 
 	"lockstep/fsm"
 	"lockstep/internal/replica/repair"
 )
+
+// catalogProgress is what the keeper has begun to do for the reader of the catalog's Raft log. The keeper's mu guards it.
+type catalogProgress struct {
+	partitions map[uint64]int32           // partition counts that CreateCatalogTopics has handled
+	deleting   map[uint64]context.Context // deletions that RemoveDeleted has begun, with the context that cancels each
+}
+
+func newCatalogProgress() catalogProgress {
+	return catalogProgress{partitions: make(map[uint64]int32), deleting: make(map[uint64]context.Context)}
+}
 
 // CreateCatalogTopics creates every catalog topic on the broker if Raft groups are placed on subsets of the nodes, even topics
 // with no partition here. Consumers commit offsets at any coordinator, whose broker must know the topic, and describe topics
@@ -25,20 +36,17 @@ func (k *Keeper) CreateCatalogTopics(c *fsm.Catalog) {
 		o := &fsm.Open{Topic: ct.ID, Name: ct.Name, Total: int32(len(ct.Groups)), Config: ct.Config, Revision: ct.Revision, Adopted: ct.Adopted}
 		k.NoteOpened(o)
 		k.mu.Lock()
-		if k.catalogTopics[o.Topic] < o.Total {
-			k.catalogTopics[o.Topic] = o.Total
+		if k.catalog.partitions[o.Topic] < o.Total {
+			k.catalog.partitions[o.Topic] = o.Total
 			todo = append(todo, o)
 		}
 		k.mu.Unlock()
 	}
-	if len(todo) == 0 {
-		return
-	}
-	k.wg.Go(func() {
-		for _, o := range todo {
+	for _, o := range todo {
+		k.wg.Go(func() {
 			k.retry(k.ctx, func() error { return k.createCatalogTopic(o) }, "cannot create a topic on the broker yet", "topic", o.Name)
-		}
-	})
+		})
+	}
 }
 
 // createCatalogTopic returns nil when the broker has the topic, or must not have it.

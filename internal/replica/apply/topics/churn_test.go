@@ -36,7 +36,7 @@ func TestDeletedTopicsAreForgotten(t *testing.T) {
 	k, _ := churned(t)
 	expectOne := func(when string) {
 		k.Wait()
-		if got := []int{len(k.want), len(k.compacted), len(k.configs.seen), len(k.catalogTopics)}; slices.Max(got) != 1 {
+		if got := []int{len(k.want), len(k.compacted), len(k.configs.seen), len(k.catalog.partitions)}; slices.Max(got) != 1 {
 			t.Errorf("%s: %v entries for one topic", when, got)
 		}
 	}

@@ -21,7 +21,7 @@ import (
 
 // gapMarks are the stored marks, and their kinds.
 type gapMarks struct {
-	storing  sync.Mutex                 // held while a mark is stored
+	storing  sync.RWMutex               // held while a mark is stored; shared by NoteCompacted, which always stores true
 	stored   *store.Table[fsm.TP, bool] // under partition 0; true: compacted; false: only lost ranges
 	onlyLost map[uint64]bool            // marked topics that were never compacted; guarded by the Keeper's mu
 }
@@ -48,8 +48,8 @@ func (k *Keeper) compactedMarkLocked(o *fsm.Open) *atomic.Bool {
 
 // NoteCompacted notes that the broker's copy of a topic may have offset gaps from now on.
 func (k *Keeper) NoteCompacted(o *fsm.Open) error {
-	k.gaps.storing.Lock()
-	defer k.gaps.storing.Unlock()
+	k.gaps.storing.RLock()
+	defer k.gaps.storing.RUnlock()
 	k.mu.Lock()
 	k.compactedMarkLocked(o).Store(true)
 	delete(k.gaps.onlyLost, o.Topic)
@@ -57,7 +57,7 @@ func (k *Keeper) NoteCompacted(o *fsm.Open) error {
 	if stored, _ := k.gaps.stored.Get(fsm.TP{Topic: o.Topic}); stored {
 		return nil
 	}
-	if err := k.gaps.stored.Put(fsm.TP{Topic: o.Topic}, true); err != nil {
+	if err := k.gaps.stored.PutTogether(fsm.TP{Topic: o.Topic}, true); err != nil {
 		return fmt.Errorf("store that topic %s is compacted: %w", o.Name, err)
 	}
 	return nil

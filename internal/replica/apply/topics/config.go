@@ -35,14 +35,9 @@ type configProgress struct {
 	sending    map[uint64]bool         // topics whose new settings are being sent
 	handedBack map[uint64]*appendBlock // topics that have the user's config on the broker; see handback.go
 	changed    watch.Index
-	slots      chan struct{} // limits how many topics' settings are changed at the same time
 }
 
 func (c *configProgress) noteChange() { c.changed.Set(c.changed.Get() + 1) }
-
-// configuringAtOnce is how many topics' settings are changed at the same time. A change of the
-// brokers' defaults affects all topics.
-const configuringAtOnce = 8
 
 // MergeOpens merges two Raft groups' descriptions of a topic. Groups learn of new partitions and configs at different times.
 func MergeOpens(old, o *fsm.Open) *fsm.Open {
@@ -165,12 +160,6 @@ func (k *Keeper) reconfigureOnce(ctx context.Context, id uint64) error {
 	}
 	if err := k.broker.WaitUp(ctx); err != nil {
 		return err
-	}
-	select {
-	case k.configs.slots <- struct{}{}:
-		defer func() { <-k.configs.slots }()
-	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
 	k.mu.Lock()
 	number := k.defaults.number

@@ -52,7 +52,8 @@ func (k *Keeper) Remove(r LogReader, c *fsm.Close, done func()) bool {
 func (k *Keeper) forget(id uint64) {
 	delete(k.closed, id)
 	delete(k.configs.seen, id)
-	delete(k.catalogTopics, id)
+	delete(k.catalog.partitions, id)
+	delete(k.catalog.deleting, id)
 	if !k.gaps.stored.Has(fsm.TP{Topic: id}) {
 		delete(k.compacted, id)
 	}
@@ -64,7 +65,11 @@ func (k *Keeper) RemoveDeleted(r LogReader, wasDeleted func(topic uint64) bool) 
 	var gone []*fsm.Close
 	k.mu.Lock()
 	for id, b := range k.live {
-		if wasDeleted(id) {
+		if !wasDeleted(id) {
+			continue
+		}
+		if begun := k.catalog.deleting[id]; begun == nil || begun.Err() != nil {
+			k.catalog.deleting[id] = r.Context
 			gone = append(gone, &fsm.Close{Topic: id, Name: b.Name})
 		}
 	}

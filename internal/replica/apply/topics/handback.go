@@ -36,7 +36,6 @@ func (k *Keeper) HandBack(ctx context.Context, b OwnSettings, idle func(topic ui
 	k.mu.Unlock()
 	var mu sync.Mutex
 	var all errgroup.Group
-	all.SetLimit(configuringAtOnce)
 	late := time.Now().Add(idleWithin)
 	for id, binding := range live {
 		all.Go(func() error {

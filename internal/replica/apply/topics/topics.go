@@ -84,19 +84,18 @@ type Keeper struct {
 	compacted map[uint64]*atomic.Bool // topics whose log may have offset gaps; see compaction.go
 	freeing   map[uint64]*appendBlock // see emptied.go
 
-	configs       configProgress
-	catalogTopics map[uint64]int32 // partition counts that CreateCatalogTopics has handled
+	configs configProgress
+	catalog catalogProgress
 }
 
 // Open reads the stored bindings (catalog topic to broker topic id). Work in the background ends with the context.
 func Open(ctx context.Context, cfg Config) (k *Keeper, err error) {
 	k = &Keeper{ctx: ctx, broker: cfg.Broker, segments: cfg.Segments, log: cfg.Logger, self: cfg.Self, bound: storedBindings{notesOf: cfg.Notes},
 		defaults: brokerDefaults{awaited: cfg.AwaitDefaults},
-		permits:  make(map[uint64]*topicPermits), catalogTopics: make(map[uint64]int32), closed: make(map[uint64]bool),
+		permits:  make(map[uint64]*topicPermits), catalog: newCatalogProgress(), closed: make(map[uint64]bool),
 		want: make(map[uint64]*fsm.Open), names: make(map[string]*nameOwner), compacted: make(map[uint64]*atomic.Bool),
 		live: make(map[uint64]Binding), gaps: gapMarks{onlyLost: make(map[uint64]bool)}, freeing: make(map[uint64]*appendBlock), uuids: make(map[[16]byte]int),
-		configs: configProgress{seen: make(map[uint64]seenConfig), sending: make(map[uint64]bool), handedBack: make(map[uint64]*appendBlock),
-			slots: make(chan struct{}, configuringAtOnce)}}
+		configs: configProgress{seen: make(map[uint64]seenConfig), sending: make(map[uint64]bool), handedBack: make(map[uint64]*appendBlock)}}
 	if k.bound.Table, err = store.OpenTable[uint64](cfg.File, "bindings", store.JSON[Binding]()); err != nil {
 		return nil, err
 	}
