@@ -42,7 +42,10 @@ KEEP     ?=
 TRY      ?=
 RESUME   ?=
 FROM     ?= data/bench
-LONG     := ^(TestAged|TestSoak|TestRealSize|Test.*DuringALoad|TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestCopiedLogs|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestBenchRestart|TestBenchBackup|TestBenchBacklog|TestStreamsGroupThroughKills|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFloating.*|TestSick|TestFromOneToThree|TestReboots|TestMachineByHand|TestRunbooks|TestTutorial.*|TestDrill|TestLateEndTxn|TestStreamsThroughKills|TestOldClients|TestClientsThroughAnUpgrade|TestPausesInPlannedTransfers)$$
+# bench-features: e2e/bench/features/README.md explains these. It also takes ROWS, ROUNDS, WARM, ONLY and PROFILE.
+LARGE    ?=
+BINARY   ?=
+LONG     := ^(TestAged|TestSoak|TestRealSize|Test.*DuringALoad|TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestCopiedLogs|TestBench|TestBenchFeatures|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestBenchRestart|TestBenchBackup|TestBenchBacklog|TestStreamsGroupThroughKills|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFloating.*|TestSick|TestFromOneToThree|TestReboots|TestMachineByHand|TestRunbooks|TestTutorial.*|TestDrill|TestLateEndTxn|TestStreamsThroughKills|TestOldClients|TestClientsThroughAnUpgrade|TestPausesInPlannedTransfers)$$
 
 # sick: how long the row overload lasts. It also takes ROWS and OLD.
 OVERLOAD ?= 10m
@@ -75,7 +78,7 @@ KARAPACE ?=
 KAFDROP  ?=
 WRITE    ?=
 
-.PHONY: test-busy matrix largest simulate slips progress backup-model mutant-overlay aged soak soak-verdict real-size segments core e2e coordinators cutoff floating sick one-to-three move-commits exchange reboots machine runbooks drill exactly-once witness chaos lab failpoints mutants bench bench-page bench-limits bench-verify bench-restart bench-commits bench-backlog bench-backup compat copied-logs old-clients transfer-pauses strangers fuzz
+.PHONY: test-busy matrix largest simulate slips progress backup-model mutant-overlay aged soak soak-verdict real-size segments core e2e coordinators cutoff floating sick one-to-three move-commits exchange reboots machine runbooks drill exactly-once witness chaos lab failpoints mutants bench bench-features bench-page bench-limits bench-verify bench-restart bench-commits bench-backlog bench-backup compat copied-logs old-clients transfer-pauses strangers fuzz
 
 test-busy: ## make test-full five times in a row, while a busy loop takes each core: make test-busy ROUNDS=1
 	.ci/busy $(or $(ROUNDS),5) $(MAKE) test-full TEST_FLAGS=-count=1
@@ -195,6 +198,11 @@ bench: ## beside a native cluster: make bench ROWS='window64|large' ONLY=bc ROUN
 	BENCH_TRY='$(TRY)' BENCH_RESUME='$(abspath $(RESUME))' \
 	BENCH_MORE='$(MORE)' BENCH_PROFILE='$(PROFILE)' BENCH_KEEP='$(KEEP)' BENCH_OUT='$(CURDIR)/data/bench' BENCH_DOCS='$(CURDIR)/docs' \
 	  $(GO) test -tags e2e -count=1 -v -timeout 6h -run '^TestBench$$' ./e2e/bench
+
+bench-features: ## every API and command beside a native cluster: make bench-features ROWS='delete-.*' ROUNDS=1, or LARGE=1
+	BENCH_ROWS='$(value ROWS)' BENCH_ROUNDS='$(ROUNDS)' BENCH_WARM='$(WARM)' BENCH_ONLY='$(ONLY)' BENCH_LARGE='$(LARGE)' BENCH_PROFILE='$(PROFILE)' \
+	BENCH_OUT='$(CURDIR)/data/bench-features' $(if $(BINARY),LOCKSTEP_BIN='$(abspath $(BINARY))') \
+	  $(GO) test -tags e2e -count=1 -v -timeout 2h -run '^TestBenchFeatures$$' ./e2e/bench
 
 bench-page: ## the tables of a run again, from its samples: make bench-page FROM=data/bench/DIRECTORY
 	$(GO) run ./e2e/bench/page '$(FROM)' docs

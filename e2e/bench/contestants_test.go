@@ -36,6 +36,11 @@ type side struct {
 // minute later, in another side's turn.
 var promptDeletion = []string{"log.segment.delete.delay.ms=100", "log.initial.task.delay.ms=100"}
 
+// nativeSettings restore Kafka's default heartbeat interval and replication of internal topics.
+var nativeSettings = []string{"broker.heartbeat.interval.ms=2000",
+	"share.coordinator.state.topic.replication.factor=3", "share.coordinator.state.topic.min.isr=2", "share.coordinator.state.topic.num.partitions=6",
+	"transaction.state.log.replication.factor=3", "transaction.state.log.min.isr=2", "transaction.state.log.num.partitions=6"}
+
 // wake gives a side its turn, and starts it if this is its first. The nodes of the others are
 // stopped meanwhile, since their heartbeats would take CPU from it. Idle brokers stay: both
 // clusters have three, and a stopped one would lose its session. Two builds do not stop each other: the
@@ -49,9 +54,7 @@ func (b *bench) wake(key string) *side {
 	}
 	s := b.sides[key]
 	if s == nil {
-		s = &side{Contestant: b.start(key), verified: map[report.Load]bool{}, backlogs: map[report.Load]*topicLog{}}
-		s.Name, s.What = key, report.Names[key]
-		b.sides[key] = s
+		s = b.addSide(key, b.start(key))
 	}
 	if s.frozen {
 		b.must(signalAll(s.proxies(), syscall.SIGCONT))
@@ -60,6 +63,13 @@ func (b *bench) wake(key string) *side {
 		harness.Pause(b.t.Context(), time.Second)
 		s.Cluster.WaitHealthy()
 	}
+	return s
+}
+
+func (b *bench) addSide(key string, c *harness.Contestant) *side {
+	s := &side{Contestant: c, verified: map[report.Load]bool{}, backlogs: map[report.Load]*topicLog{}}
+	s.Name, s.What = key, report.Names[key]
+	b.sides[key] = s
 	return s
 }
 
@@ -84,9 +94,7 @@ func (b *bench) start(key string) *harness.Contestant {
 		k = *harness.NativeOf(t, key, "", nil, func(broker *harness.Broker) {
 			b.peerPorts[broker.NodeID] = harness.FreePort(t)
 			b.namePeers(broker, b.peerPorts[broker.NodeID])
-			broker.Settings = slices.Concat(broker.Settings, []string{"broker.heartbeat.interval.ms=2000", // Kafka's default, like the replicas below
-				"share.coordinator.state.topic.replication.factor=3", "share.coordinator.state.topic.min.isr=2", "share.coordinator.state.topic.num.partitions=6",
-				"transaction.state.log.replication.factor=3", "transaction.state.log.min.isr=2", "transaction.state.log.num.partitions=6"}, promptDeletion)
+			broker.Settings = slices.Concat(broker.Settings, nativeSettings, promptDeletion)
 		})
 	}
 	k.Config = nil
@@ -114,16 +122,20 @@ func (b *bench) jvm() []string {
 func lockstep(t *testing.T, name string, build *harness.Program, jvm ...string) *harness.Contestant {
 	t.Helper()
 	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: build, Dir: filepath.Join(harness.RunDir(t), name),
-		Prepare: func(t *testing.T, n *harness.Node) {
-			n.Broker.Tuning, n.Broker.Settings = slices.Concat(harness.BenchJVM, jvm), promptDeletion
-			// Each turn and each fault is followed by a wait for the leaders to spread.
-			n.Settings = append(n.Settings, "raft.leader_rebalance_delay=2s")
-			if os.Getenv("E2E_BROKER") == "" {
-				n.Settings = n.Flushing(n.Settings...) // also for a build without segment files, which would else flush less often
-				n.AllowSegments(t)
-			}
-		}})
+		Prepare: func(t *testing.T, n *harness.Node) { prepareNode(t, n, jvm...) }})
 	return &harness.Contestant{Name: name, Seeds: c.Bootstrap(), Cluster: c, Copies: 3}
+}
+
+// prepareNode gives a node and its broker the settings of the benchmark.
+func prepareNode(t *testing.T, n *harness.Node, jvm ...string) {
+	n.Broker.Tuning = slices.Concat(harness.BenchJVM, jvm)
+	n.Broker.Settings = slices.Concat(n.Broker.Settings, promptDeletion)
+	// Each turn and each fault is followed by a wait for the leaders to spread.
+	n.Settings = append(n.Settings, "raft.leader_rebalance_delay=2s")
+	if os.Getenv("E2E_BROKER") == "" {
+		n.Settings = n.Flushing(n.Settings...) // also for a build without segment files, which would else flush less often
+		n.AllowSegments(t)
+	}
 }
 
 // secure restarts a side's nodes with TLS between them, as lockstep init sets it up, until undo is called.

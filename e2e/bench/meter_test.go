@@ -73,6 +73,7 @@ func (m *meter) stop(records int64, size int) (s report.Sample, seconds float64)
 	s.Set(report.ProxyCost, 1000*cpu[report.ProxyCPU]/machines/mib)
 	s.Set(report.RecordCPU, 1000*cpu[report.ProxyCPU]/float64(records))
 	s.Set(report.RecordSwitches, switches/float64(records))
+	s[report.RaftEntries] = counted["lockstep_raft_last_index"] / machines / seconds
 	s.Set(report.Parts, counted["lockstep_raft_merged_parts_total"]/counted["lockstep_raft_merged_batches_total"])
 	s[report.Peak] = harness.Used(m.side.proxies()).Peak / (1 << 20)
 	for figure, stage := range map[string]string{report.Queue: "queue", report.Commit: "commit", report.Visible: "visible"} {
@@ -259,8 +260,9 @@ type requestCounter struct {
 	asked map[int]bool
 }
 
-func startRequestCounter(t *testing.T) *requestCounter {
+func startRequestCounter(t *testing.T, args ...string) *requestCounter {
 	cmd := exec.Command(harness.Kafka(t).Java, "-Xmx64m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData", "testdata/RequestCounts.java")
+	cmd.Args = append(cmd.Args, args...)
 	cmd.Stderr = t.Output()
 	in, err := cmd.StdinPipe()
 	out, err2 := cmd.StdoutPipe()

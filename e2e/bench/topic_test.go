@@ -59,9 +59,14 @@ func (l *topicLog) drop(ctx context.Context) error {
 	if err := harness.DeleteTopic(ctx, l.side.Seeds[0], l.name); err != nil {
 		return err
 	}
+	return l.side.awaitRemoval(ctx, l.name+"-")
+}
+
+// awaitRemoval returns when no broker has a partition's folder whose name begins with prefix.
+func (s *side) awaitRemoval(ctx context.Context, prefix string) error {
 	return harness.WaitUntil(ctx, 50*time.Millisecond, func(context.Context) error {
-		for _, broker := range l.side.brokers() {
-			if left, _ := filepath.Glob(filepath.Join(broker.DataDir(), l.name+"-*")); len(left) > 0 {
+		for _, broker := range s.brokers() {
+			if left, _ := filepath.Glob(filepath.Join(broker.DataDir(), prefix+"*")); len(left) > 0 {
 				return fmt.Errorf("%s is not deleted", left[0])
 			}
 		}

@@ -16,9 +16,9 @@ func (r *Run) Headlines() string {
 	for _, headline := range headlines {
 		for _, x := range results {
 			if headline == [2]string{x.row, x.Figure} && x.Against == Native {
-				lines = append(lines, []string{x.Title, x.Unit, number(x.at(Lockstep)), number(x.at(Native)), number(x.at(Flushed)), ratio(x.ratio)})
+				lines = append(lines, []string{x.Title, x.Unit, Number(x.at(Lockstep)), Number(x.at(Native)), Number(x.at(Flushed)), ratio(x.ratio)})
 			}
 		}
 	}
-	return markdown(lines) + "\n" + r.conditions() + "\n"
+	return Markdown(lines) + "\n" + r.conditions() + "\n"
 }

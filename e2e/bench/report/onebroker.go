@@ -20,12 +20,12 @@ func (r *Run) BesideOneBroker() string {
 	for _, l := range oneBrokerLines {
 		plain, ours := r.Median(l.row, Plain, l.figure), r.Median(l.row, Lockstep, l.figure)
 		if !math.IsNaN(plain) && !math.IsNaN(ours) {
-			lines = append(lines, []string{l.title, l.unit, number(plain), number(ours), ratio(ours / plain)})
+			lines = append(lines, []string{l.title, l.unit, Number(plain), Number(ours), ratio(ours / plain)})
 		}
 	}
 	if len(lines) == 1 {
 		return ""
 	}
 
-	return markdown(lines)
+	return Markdown(lines)
 }

@@ -32,6 +32,7 @@ const (
 	BatchRecords   = "batch_records"
 	Requests       = "client_requests_per_second"
 	BrokerRequests = "broker_requests_per_second" // Produce, and the followers' Fetch
+	RaftEntries    = "raft_entries_per_second"
 	Parts          = "parts_per_merged_batch"
 	Drain          = "drain_ms" // from the last acknowledgement until every broker has everything
 	ClientCPU      = "client_cores"

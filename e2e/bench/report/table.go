@@ -165,13 +165,13 @@ func (r *Run) Table() string {
 	}
 	lines := [][]string{append(head, "Ratio")}
 	for _, x := range results {
-		batch := number(x.batch[0])
+		batch := Number(x.batch[0])
 		if !math.IsNaN(x.batch[1]) {
-			batch += ", " + number(x.batch[1])
+			batch += ", " + Number(x.batch[1])
 		}
 		cells := []string{x.Title, batch, x.Unit}
 		for _, side := range shown {
-			cells = append(cells, number(x.at(side)))
+			cells = append(cells, Number(x.at(side)))
 		}
 		if older {
 			cells = append(cells, x.toOlder())
@@ -179,7 +179,7 @@ func (r *Run) Table() string {
 		lines = append(lines, append(cells, ratio(x.ratio)))
 	}
 	return r.conditions() + " The ratio is Lockstep's figure divided by the native cluster's, unless the row names another base.\n\n" +
-		markdown(lines)
+		Markdown(lines)
 }
 
 // Goals has a line for each figure that has a goal. It also gives the id by which ROWS selects the row.
@@ -190,7 +190,7 @@ func (r *Run) Goals() string {
 			lines = append(lines, []string{x.row, x.Title, goal, met})
 		}
 	}
-	return markdown(lines)
+	return Markdown(lines)
 }
 
 // Sizing is the CPU that one of three machines needs for each MiB/s that clients write.
@@ -198,14 +198,14 @@ func (r *Run) Sizing() string {
 	lines := [][]string{{"Batches", "Batch size in bytes", "Node and broker", "Node alone", "MiB/s for each core", "Native broker"}}
 	for _, row := range [][2]string{{smallestRow, "Smallest"}, {FirstRow, "Small"}, {largeRow, "Large"}} {
 		if cost := r.Median(row[0], Lockstep, NodeCost); !math.IsNaN(cost) {
-			lines = append(lines, []string{row[1], number(r.Median(row[0], Lockstep, Batch)), number(cost),
-				number(r.Median(row[0], Lockstep, ProxyCost)), number(1000 / cost), number(r.Median(row[0], Native, NodeCost))})
+			lines = append(lines, []string{row[1], Number(r.Median(row[0], Lockstep, Batch)), Number(cost),
+				Number(r.Median(row[0], Lockstep, ProxyCost)), Number(1000 / cost), Number(r.Median(row[0], Native, NodeCost))})
 		}
 	}
 	if len(lines) == 1 {
 		return ""
 	}
-	return markdown(lines)
+	return Markdown(lines)
 }
 
 // details are the columns of Details.
@@ -230,14 +230,14 @@ func (r *Run) Details() string {
 			if len(vs) == 0 {
 				continue
 			}
-			cells := []string{row.ID, Names[side], strconv.Itoa(len(vs)), number(slices.Min(vs)) + " to " + number(slices.Max(vs)) + " " + row.Lines[0].Unit}
+			cells := []string{row.ID, Names[side], strconv.Itoa(len(vs)), Number(slices.Min(vs)) + " to " + Number(slices.Max(vs)) + " " + row.Lines[0].Unit}
 			for _, d := range details {
-				cells = append(cells, number(r.Median(row.ID, side, d[0])))
+				cells = append(cells, Number(r.Median(row.ID, side, d[0])))
 			}
 			lines = append(lines, cells)
 		}
 	}
-	return markdown(lines)
+	return Markdown(lines)
 }
 
 // Describe is a sample in one line.
@@ -245,19 +245,19 @@ func (row Row) Describe(s Sample) string {
 	var parts []string
 	for _, l := range row.Lines {
 		if v, ok := s[l.Figure]; ok {
-			parts = append(parts, number(v)+" "+l.Unit)
+			parts = append(parts, Number(v)+" "+l.Unit)
 		}
 	}
 	for _, d := range details {
 		if v, ok := s[d[0]]; ok {
-			parts = append(parts, d[1]+" "+number(v))
+			parts = append(parts, d[1]+" "+Number(v))
 		}
 	}
 	return strings.Join(parts, "; ")
 }
 
-// markdown makes a table whose first line is the head.
-func markdown(lines [][]string) string {
+// Markdown makes a table whose first line is the head.
+func Markdown(lines [][]string) string {
 	var w strings.Builder
 	for i, cells := range lines {
 		w.WriteString("| " + strings.Join(cells, " | ") + " |\n")
@@ -268,8 +268,8 @@ func markdown(lines [][]string) string {
 	return w.String()
 }
 
-// number has three digits that count, or all before the point.
-func number(v float64) string {
+// Number has three digits that count, or all before the point.
+func Number(v float64) string {
 	switch {
 	case v >= 99.95 && !math.IsInf(v, 0):
 		return fmt.Sprintf("%.0f", v)

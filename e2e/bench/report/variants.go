@@ -67,13 +67,13 @@ func (r *Run) Variants() string {
 
 			var each []string
 			for _, v := range r.values(row.ID, key, first.Figure) {
-				each = append(each, number(v))
+				each = append(each, Number(v))
 			}
 			median := r.Median(row.ID, key, first.Figure)
-			cells := []string{row.ID, Variant{Name: name}.Of(Names[side]), strings.Join(each, ", "), number(median) + " " + first.Unit,
+			cells := []string{row.ID, Variant{Name: name}.Of(Names[side]), strings.Join(each, ", "), Number(median) + " " + first.Unit,
 				ratio(median / r.Median(row.ID, Lockstep, first.Figure))}
 			for _, figure := range figures {
-				cells = append(cells, number(r.Median(row.ID, key, figure)))
+				cells = append(cells, Number(r.Median(row.ID, key, figure)))
 			}
 			lines = append(lines, cells)
 		}
@@ -82,5 +82,5 @@ func (r *Run) Variants() string {
 	if !varied {
 		return ""
 	}
-	return "\n" + markdown(lines)
+	return "\n" + Markdown(lines)
 }

@@ -189,6 +189,8 @@ func measuringSteps() []step {
 	return []step{
 		{"lab", minute, "kcat " + kafka, "make lab RUN='kcat -b $NODE -L'"},
 		{"bench/large", 9 * minute, kafka, "make bench ROWS='large|transactions|apart200|far|refill|refill-plain' ROUNDS=1 WARM=5"},
+		{"bench/features", 8 * minute, kafka, "make bench-features ROUNDS=1 WARM=5"},
+		{"bench/features-large", 12 * minute, kafka, "make bench-features LARGE=1 WARM=5"},
 		{"bench/restart", 3 * minute, "", "make bench-restart"},
 		{"bench/commits", 8 * minute, "", "make bench-commits"},
 		{"bench/recover", 6 * minute, "", "make bench-recover"},
@@ -273,7 +275,7 @@ var ownSteps = []string{
 	"TestAnsibleComesToRest", "TestRunbooks", "TestTutorial", "TestDrill", "TestSick", "TestFloatingFaults", "TestFloatingBesideNetworkManagers",
 	"TestCompat", "TestCopiedLogs", "TestCoordinatorLoss", "TestCutOff", "TestLab", "TestBench", "TestBenchCeiling", "TestBenchBareBytes", "TestBenchBackup", "TestBenchRestart", "TestStrangers",
 	"TestOldClients", "TestClientsThroughAnUpgrade", "TestPausesInPlannedTransfers", "TestReboots", "TestMachineByHand", "TestKafkaAcceptsCertainBatches",
-	"TestExtremeTopicConfigs",
+	"TestExtremeTopicConfigs", "TestBenchFeatures",
 }
 
 // longer has the minutes of the tests of e2e that take more than two.
