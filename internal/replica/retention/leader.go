@@ -72,14 +72,30 @@ func (l *leader) check(ctx context.Context, defaults map[string]string) {
 			l.readings[p.tp] = new(readings)
 		}
 	}
-	each(ctx, logs, func(p *partitionLog) {
-		err := l.expire(ctx, &expiry{partitionLog: p, readings: l.readings[p.tp], broker: l.e.cfg.Broker, now: now, budget: roundBytes})
+	reads := limitedReads{l.e.cfg.Broker, make(chan struct{}, readsAtOnce)}
+	each(ctx, logs, expiriesAtOnce, func(p *partitionLog) {
+		err := l.expire(ctx, &expiry{partitionLog: p, readings: l.readings[p.tp], broker: reads, now: now, budget: roundBytes})
 		if errors.Is(err, errMore) {
 			l.more.Store(true)
 		} else if err != nil && ctx.Err() == nil {
 			l.e.log.Debug("cannot apply retention now", "topic", p.topic, "partition", p.tp.Partition, "error", err)
 		}
 	})
+}
+
+// limitedReads bounds the large reads that wait for the broker's connection, which the applier needs too. The small first reads
+// share their requests.
+type limitedReads struct {
+	ranger
+	slots chan struct{}
+}
+
+func (r limitedReads) Range(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) ([]byte, int64, error) {
+	if maxBytes > firstBytes {
+		r.slots <- struct{}{} // the reads ahead end with the same context
+		defer func() { <-r.slots }()
+	}
+	return r.ranger.Range(ctx, topic, partition, from, to, maxBytes)
 }
 
 // limitedLogs returns the partitions that have records and a retention. Nothing expires before the group keeps spans.
@@ -128,8 +144,8 @@ func (l *leader) expire(ctx context.Context, x *expiry) error {
 	return readErr
 }
 
-// awaitDeletion paces retention by the local broker. A partition's appends wait for its deletion, and deletions share one
-// connection, so thousands at once would stop producers for seconds.
+// awaitDeletion paces retention by the local broker. A partition's appends wait for its deletion, and the broker deletes
+// in one partition after the other, so thousands at once would stop producers for seconds.
 func (e *Enforcer) awaitDeletion(ctx context.Context, tp fsm.TP, start int64) {
 	ctx, done := context.WithTimeout(ctx, deletionTimeout)
 	defer done()

@@ -55,7 +55,7 @@ func (e *Enforcer) reconcileLoop(ctx context.Context) {
 				all = append(all, e.unreconciledOf(g, ahead)...)
 			}
 		}
-		each(ctx, all, func(u *unreconciled) {
+		each(ctx, all, readsAtOnce, func(u *unreconciled) {
 			if err := e.reconcile(ctx, u, defaults); err != nil && ctx.Err() == nil {
 				e.log.Debug("cannot compare the brokers' log starts now", "topic", u.topic, "partition", u.tp.Partition, "error", err)
 			}

@@ -78,8 +78,10 @@ const (
 	submitTimeout = 5 * time.Second
 	// deletionTimeout bounds the wait for the local broker to delete one partition's records.
 	deletionTimeout = time.Second
-	// atOnce is how many partitions are handled at the same time.
-	atOnce = 8
+	// readsAtOnce is how many partitions' logs are read at the same time.
+	readsAtOnce = 8
+	// expiriesAtOnce is how many partitions of a Raft group are checked at the same time. They share Raft entries and broker requests.
+	expiriesAtOnce = 64
 )
 
 // Enforcer applies retention on one node.
@@ -155,7 +157,7 @@ func (e *Enforcer) submit(ctx context.Context, group uint32, kind fsm.Kind, body
 }
 
 // each calls do for all items, atOnce at a time, until ctx ends.
-func each[T any](ctx context.Context, items []T, do func(T)) {
+func each[T any](ctx context.Context, items []T, atOnce int, do func(T)) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	slots := make(chan struct{}, atOnce)

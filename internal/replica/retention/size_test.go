@@ -11,6 +11,8 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/coalesce"
+	"lockstep/internal/sys/watch"
 )
 
 type copies struct{ copied, advances, room bool }
@@ -38,34 +40,43 @@ func TestRetentionWaitsWhileACopyAdvances(t *testing.T) {
 	}
 }
 
-// serialDeleter commits at once, and has a broker that takes 3 ms for each deletion.
+// serialDeleter commits at once. Its broker serves one DeleteRecords request at a time, which has all partitions that were
+// waiting. A request takes 3 ms, and another 0.3 ms for each further partition.
 type serialDeleter struct {
 	Applier
 	Proposer
 
+	broker   coalesce.Queue[fsm.TP, struct{}]
+	requests int
+
 	mu      sync.Mutex
-	idle    time.Time
-	deleted map[fsm.TP]time.Time
+	deleted int
 	longest time.Duration // that a partition has waited
 }
 
 func (*serialDeleter) Served(fsm.TP) (int64, bool) { return 1, true }
 func (*serialDeleter) Compacted(uint64) bool       { return false }
 
-func (d *serialDeleter) Submit(_ context.Context, _ uint32, _ fsm.Kind, body any) (fsm.Result, error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-
-	wait := max(0, time.Until(d.idle)) + 3*time.Millisecond
-	d.idle, d.longest = time.Now().Add(wait), max(d.longest, wait)
-	d.deleted[body.(fsm.LogStart).TP] = d.idle
+func (*serialDeleter) Submit(context.Context, uint32, fsm.Kind, any) (fsm.Result, error) {
 	return fsm.Result{}, nil
 }
 
+func (d *serialDeleter) deleteRecords(ctx context.Context, partitions []fsm.TP) (struct{}, error) {
+	d.requests++
+	watch.Pause(ctx, 3*time.Millisecond+time.Duration(len(partitions)-1)*300*time.Microsecond)
+	return struct{}{}, nil
+}
+
 func (d *serialDeleter) WhenStarted(tp fsm.TP, _ int64, fn func(error)) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	time.AfterFunc(time.Until(d.deleted[tp]), func() { fn(nil) })
+	go func() {
+		began := time.Now()
+		_, err := d.broker.Do(context.Background(), tp, coalesce.Traits{})
+		d.mu.Lock()
+		d.deleted++
+		d.longest = max(d.longest, time.Since(began))
+		d.mu.Unlock()
+		fn(err)
+	}()
 }
 
 func TestDeletionsDoNotQueueAtTheBroker(t *testing.T) {
@@ -80,15 +91,19 @@ func TestDeletionsDoNotQueueAtTheBroker(t *testing.T) {
 	}
 
 	synctest.Test(t, func(t *testing.T) {
-		d := &serialDeleter{deleted: make(map[fsm.TP]time.Time)}
+		d := new(serialDeleter)
+		d.broker.Send = d.deleteRecords
 		l := &leader{e: New(Config{Applier: d, Proposer: d, Logger: hclog.NewNullLogger()}, nil), g: new(raftnode.Group)}
-		each(t.Context(), all, func(x *expiry) {
+		each(t.Context(), all, expiriesAtOnce, func(x *expiry) {
 			if err := l.expire(t.Context(), x); err != nil {
 				t.Error(err)
 			}
 		})
-		if len(d.deleted) != len(all) || d.longest > 50*time.Millisecond {
-			t.Errorf("%d deletions, and appends waited up to %s for one", len(d.deleted), d.longest)
+		if d.deleted != len(all) || d.longest > 50*time.Millisecond {
+			t.Errorf("%d deletions, and appends waited up to %s for one", d.deleted, d.longest)
+		}
+		if d.requests > len(all)/20 {
+			t.Errorf("%d deletions took %d requests", len(all), d.requests)
 		}
 	})
 }
