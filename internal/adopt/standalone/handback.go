@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
 
 	"lockstep/internal/broker"
 	"lockstep/internal/kafkaconfig"
@@ -36,47 +39,85 @@ func HandBack(ctx context.Context, b *broker.Admin, s State) (r Report, err erro
 		return r, err
 	}
 
-	for _, info := range topics {
-		if info.Internal {
-			continue
-		}
-		if err := r.handBack(ctx, b, s, info); err != nil && !errors.Is(err, broker.ErrNoTopic) {
-			return r, err
+	h := &handBack{broker: b, state: s}
+	err = eachTopic(ctx, topics, func(ctx context.Context, info broker.TopicInfo) error {
+		if err := h.topic(ctx, info); err != nil && !errors.Is(err, broker.ErrNoTopic) {
+			return err
 		}
 		stall.Progress(ctx)
-	}
+		return nil
+	})
+	r = h.report
 	slices.Sort(r.Unknown)
 	slices.Sort(r.Refused)
 	slices.Sort(r.Aborted)
+	if err != nil {
+		return r, err
+	}
 	return r, errors.Join(b.RestoreVerification(ctx), b.RestoreProducerExpiry(ctx))
 }
 
-// handBack changes the configs last, because a topic that the state does not have is recognized by them.
-func (r *Report) handBack(ctx context.Context, b *broker.Admin, s State, info broker.TopicInfo) error {
-	t, noted := s.TopicOf(info)
+// topicsAtOnce is how many topics are handled at the same time. They share their requests.
+const topicsAtOnce = 1000
+
+// eachTopic calls do for the topics that are not internal, many at a time, until one call fails.
+func eachTopic(ctx context.Context, topics []broker.TopicInfo, do func(context.Context, broker.TopicInfo) error) error {
+	all, ctx := errgroup.WithContext(ctx)
+	all.SetLimit(topicsAtOnce)
+	for _, info := range topics {
+		if !info.Internal {
+			all.Go(func() error { return do(ctx, info) })
+		}
+	}
+	return all.Wait()
+}
+
+// handBack is one call of HandBack.
+type handBack struct {
+	broker *broker.Admin
+	state  State
+
+	aborting sync.Mutex // topics take turns, because one transaction may be open in many of them
+
+	mu     sync.Mutex
+	report Report
+}
+
+// topic changes the configs last, because a topic that the state does not have is recognized by them.
+func (h *handBack) topic(ctx context.Context, info broker.TopicInfo) error {
+	t, noted := h.state.TopicOf(info)
 	if !noted {
-		has, err := b.OwnTopicConfig(ctx, info.Name)
+		has, err := h.broker.OwnTopicConfig(ctx, info.Name)
 		if err != nil || !broker.HasPermissive(has) { // the topic was never the cluster's
 			return err
 		}
 		t.Config = keepingRecords(has)
-		r.Unknown = append(r.Unknown, info.Name)
+		h.note(&h.report.Unknown, info.Name)
 	}
 
-	if err := r.abortOpen(ctx, b, info); err != nil {
+	if err := h.abortOpen(ctx, info); err != nil {
 		return err
 	}
-	refused, err := b.SetOwnTopicConfig(ctx, info.Name, t.Config)
+	refused, err := h.broker.SetOwnTopicConfig(ctx, info.Name, t.Config)
 	if err != nil {
 		return err
 	}
 	if len(refused) > 0 {
-		r.Refused = append(r.Refused, info.Name)
+		h.note(&h.report.Refused, info.Name)
 	}
 	if noted {
-		r.Topics++
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		h.report.Topics++
 	}
 	return nil
+}
+
+// note adds a topic to a list of the report.
+func (h *handBack) note(list *[]string, topic string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	*list = append(*list, topic)
 }
 
 // keepingRecords returns the configs that a node passes on unchanged. The broker's default retention might delete what the topic's
@@ -89,11 +130,14 @@ func keepingRecords(has map[string]string) map[string]string {
 	return config
 }
 
-func (r *Report) abortOpen(ctx context.Context, b *broker.Admin, info broker.TopicInfo) error {
-	open, err := b.OpenProducers(ctx, info.Name, info.Partitions)
+func (h *handBack) abortOpen(ctx context.Context, info broker.TopicInfo) error {
+	open, err := h.broker.OpenProducers(ctx, info.Name, info.Partitions)
 	if err != nil || len(open) == 0 {
 		return err
 	}
-	r.Aborted = append(r.Aborted, info.Name)
-	return b.AbortOpen(ctx, info.Name, info.Partitions)
+	h.note(&h.report.Aborted, info.Name)
+
+	h.aborting.Lock()
+	defer h.aborting.Unlock()
+	return h.broker.AbortOpen(ctx, info.Name, info.Partitions)
 }

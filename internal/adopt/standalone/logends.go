@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"sync"
 
 	"lockstep/internal/broker"
 )
@@ -43,16 +44,20 @@ func logEnds(ctx context.Context, b *broker.Admin, logs *broker.Reader, s State)
 		return nil, err
 	}
 
+	var mu sync.Mutex
 	ends := make(map[string]map[int32]int64)
-	for _, info := range topics {
+	err = eachTopic(ctx, topics, func(ctx context.Context, info broker.TopicInfo) error {
 		if _, noted := s.TopicOf(info); !noted {
-			continue
+			return nil
 		}
-		if _, ends[info.Name], err = logs.LogEnds(ctx, info.Name, info.Partitions); err != nil {
-			return nil, err
-		}
-	}
-	return ends, nil
+		_, ofTopic, err := logs.LogEnds(ctx, info.Name, info.Partitions)
+
+		mu.Lock()
+		defer mu.Unlock()
+		ends[info.Name] = ofTopic
+		return err
+	})
+	return ends, err
 }
 
 func lowerGroup(ctx context.Context, b *broker.Admin, group, protocol string, ends map[string]map[int32]int64) error {

@@ -2,9 +2,14 @@ package standalone
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
@@ -107,6 +112,32 @@ func TestHandBackNeedsOnlyTheBroker(t *testing.T) {
 			if _, err := Read(ctx, r.admin); !errors.Is(err, ErrNoState) {
 				r.t.Errorf("after Forget: %v", err)
 			}
+		}
+	})
+}
+
+func TestTopicsShareTheRequestsOfAHandBack(t *testing.T) {
+	inRig(t, func(r *rig) {
+		const topics = 100
+		for i := range uint64(topics) {
+			r.serve(i+1, r.createTopic(fmt.Sprint("t", i)), map[string]string{"retention.ms": "1000"})
+		}
+		s := r.stateSoon()
+		r.stop()
+		r.stop = func() {}
+
+		var requests atomic.Int64
+		r.fake.Control(func(kmsg.Request) (kmsg.Response, error, bool) {
+			requests.Add(1)
+			r.pass(time.Millisecond)
+			return nil, nil, false
+		})
+		report, err := HandBack(r.t.Context(), r.admin, s)
+		if err != nil || report.Topics != topics {
+			r.t.Errorf("%+v, %v", report, err)
+		}
+		if n := requests.Load(); n == 0 || n > topics/2 {
+			r.t.Errorf("%d topics took %d requests", topics, n)
 		}
 	})
 }
