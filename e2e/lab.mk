@@ -214,6 +214,10 @@ bench-verify: ## lockstep verify beside a consumer that reads each broker: make 
 	BENCH_MIB='$(MIB)' BENCH_ROUNDS='$(ROUNDS)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestBenchVerify$$' ./e2e/bench
 
 # Each entry is synced, so the data is in memory unless the caller names a directory.
+.PHONY: bench-suspended
+bench-suspended: ## how soon a node with 5,000 partitions and an authorizer serves after its suspended broker continues: make bench-suspended ROUNDS=1
+	E2E_DIR="$${E2E_DIR:-/dev/shm}" BENCH_ROUNDS='$(ROUNDS)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestBenchSuspendedBroker$$' ./e2e/bench
+
 bench-restart: ## the CPU time of a planned restart after 500,000 small Raft entries: make bench-restart OLD=COMMIT
 	E2E_DIR="$${E2E_DIR:-/dev/shm}" BENCH_OLD='$(OLD)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestBenchRestart$$' ./e2e/bench
 

@@ -192,6 +192,7 @@ func measuringSteps() []step {
 		{"bench/features", 8 * minute, kafka, "make bench-features ROUNDS=1 WARM=5"},
 		{"bench/features-large", 12 * minute, kafka, "make bench-features LARGE=1 WARM=5"},
 		{"bench/restart", 3 * minute, "", "make bench-restart"},
+		{"bench/suspended", 4 * minute, kafka, "make bench-suspended ROUNDS=1"},
 		{"bench/commits", 8 * minute, "", "make bench-commits"},
 		{"bench/recover", 6 * minute, "", "make bench-recover"},
 		{"bench/limits", 3 * minute, "", "make bench-limits ROUNDS=1"},
