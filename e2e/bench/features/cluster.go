@@ -9,7 +9,7 @@ import (
 
 var clusterFeatures = []*Feature{
 	{Name: "api-versions", Title: "ApiVersions", APIs: keys(kmsg.ApiVersions), Prepare: apiVersions},
-	{Name: "login", Title: "# new clients log in with SASL/PLAIN, until each has Metadata", APIs: keys(kmsg.SASLHandshake, kmsg.SASLAuthenticate),
+	{Name: "login", Title: "Login with SASL/PLAIN of # new clients, until Metadata", APIs: keys(kmsg.SASLHandshake, kmsg.SASLAuthenticate),
 		Many: 50, Prepare: login},
 	{Name: "metadata", Title: "Metadata of # topics", APIs: keys(kmsg.Metadata), Many: 200, Prepare: metadata},
 	{Name: "describe-topics", Title: "DescribeTopicPartitions of # topics", APIs: keys(kmsg.DescribeTopicPartitions), Many: 200, Prepare: describeTopics},

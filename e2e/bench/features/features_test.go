@@ -97,7 +97,7 @@ func TestMeanHasOnlyRowsWithARatio(t *testing.T) {
 
 	page := run.Page()
 	for _, want := range []string{"mean of 3 ratios is **0.50**", "above their must: `metadata-1` (3.00).", "not in the mean: `delete-acls-500`.",
-		"| 3.00 | ≤ 4 | ≤ 1 | must met |"} {
+		"| 3.00 | ≤ 4 | ≤ 1 | must met |", "| Metadata of 1 topic |"} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %q:\n%s", want, page)
 		}

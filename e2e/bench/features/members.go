@@ -1,6 +1,7 @@
 package features
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -70,14 +71,26 @@ func streamsHeartbeat(group, member string, epoch int32, topic string) kmsg.Requ
 	return req
 }
 
+// byCoordinator returns the groups of each coordinator. The rows route their requests themselves, because franz-go
+// does not route those of streams groups.
+func (s *Session) byCoordinator(groups ...string) map[int][]string {
+	s.awaitCoordinators()
+	found := map[int][]string{}
+	for _, c := range s.askAt(1, &kmsg.FindCoordinatorRequest{CoordinatorKeys: groups}).(*kmsg.FindCoordinatorResponse).Coordinators {
+		found[int(c.NodeID)] = append(found[int(c.NodeID)], c.Key)
+	}
+	return found
+}
+
 // joining times the first heartbeats of a new group's members. Their assignments depend on the heartbeat interval, and are not awaited.
 func (p groupProtocol) joining(s *Session, n int) Operation {
 	t, clients := s.topic(n), s.clients(n)
 	members := numbered("member", n)
 	var group string
+	var coordinator int
 	sendAll := func(request func(i int) kmsg.Request) {
 		s.together(n, func(i int) error {
-			_, err := send(clients[i], request(i))
+			_, err := send(clients[i].Broker(coordinator), request(i))
 			return err
 		})
 	}
@@ -85,30 +98,42 @@ func (p groupProtocol) joining(s *Session, n int) Operation {
 	return Operation{
 		Before: func() {
 			group = freshName()
-			// Each client finds the coordinator, and connects to it.
-			sendAll(func(int) kmsg.Request { return allOffsetsRequest(group) })
+			for id := range s.byCoordinator(group) {
+				coordinator = id
+			}
+			sendAll(func(int) kmsg.Request { return allOffsetsRequest(group) }) // opens the connections
 		},
 		Timed: func() {
 			sendAll(func(i int) kmsg.Request { return p.heartbeat(group, members[i], joinEpoch, t.name) })
 		},
 		After: func() {
-			s.must(wantItems(s.ask(p.describe([]string{group})), "Members", n))
+			s.must(wantItems(s.askAt(int32(coordinator), p.describe([]string{group})), "Members", n))
 			sendAll(func(i int) kmsg.Request { return p.heartbeat(group, members[i], leaveEpoch, t.name) })
 		},
 	}
 }
 
 func (p groupProtocol) describing(s *Session, n int) Operation {
-	t, groups := s.topic(1), numbered(freshName(), n)
-	p.sendToEach(s, groups, joinEpoch, t)
-	s.t.Cleanup(func() { p.sendToEach(s, groups, leaveEpoch, t) })
-	return s.repeating(s.ask, p.describe(groups), "Members", n)
-}
+	t := s.topic(1)
+	groups := s.byCoordinator(numbered(freshName(), n)...)
+	ids := slices.Collect(maps.Keys(groups))
+	heartbeats := func(epoch int32) {
+		for id, own := range groups {
+			for _, group := range own {
+				s.askAt(int32(id), p.heartbeat(group, "member", epoch, t.name))
+			}
+		}
+	}
+	heartbeats(joinEpoch)
+	s.t.Cleanup(func() { heartbeats(leaveEpoch) })
 
-// sendToEach sends a heartbeat for the only member of each group.
-func (p groupProtocol) sendToEach(s *Session, groups []string, epoch int32, t topic) {
-	s.together(len(groups), func(i int) error {
-		_, err := send(s.admin, p.heartbeat(groups[i], "member", epoch, t.name))
-		return err
-	})
+	return Operation{Timed: func() {
+		s.together(len(ids), func(i int) error {
+			resp, err := send(s.admin.Broker(ids[i]), p.describe(groups[ids[i]]))
+			if err != nil {
+				return err
+			}
+			return wantItems(resp, "Members", len(groups[ids[i]]))
+		})
+	}}
 }

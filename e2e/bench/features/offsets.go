@@ -41,8 +41,13 @@ func (s *Session) idleGroups(n int) []string {
 	return groups
 }
 
+// awaitCoordinators returns when every coordinator serves. Kafka creates their topic for the first group, and loads its partitions one by one.
+func (s *Session) awaitCoordinators() {
+	s.ask(allOffsetsRequest(numbered("unused", 20)...))
+}
+
 func findCoordinator(s *Session, n int) Operation {
-	s.idleGroups(1) // Kafka has no coordinator before the first group
+	s.awaitCoordinators()
 	return s.repeating(s.inTurn, &kmsg.FindCoordinatorRequest{CoordinatorKeys: numbered("idle", n)}, "Coordinators", n)
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -106,33 +107,54 @@ func describeProducers(s *Session, n int) Operation {
 	return Operation{Timed: func() { s.must(wantAtLeast(s.ask(req), "ActiveProducers", n)) }}
 }
 
+// deleteRecordsRequests returns a request for each leader. If franz-go split the request, its retries would hide errors.
+func (s *Session) deleteRecordsRequests(topics []topic) map[int32]*kmsg.DeleteRecordsRequest {
+	requests := map[int32]*kmsg.DeleteRecordsRequest{}
+	for _, t := range topics {
+		byLeader := map[int32][]kmsg.DeleteRecordsRequestTopicPartition{}
+		for _, p := range s.describe(t) {
+			byLeader[p.Leader] = append(byLeader[p.Leader], kmsg.DeleteRecordsRequestTopicPartition{Partition: p.Partition, Offset: -1})
+		}
+
+		for leader, partitions := range byLeader {
+			if requests[leader] == nil {
+				requests[leader] = &kmsg.DeleteRecordsRequest{TimeoutMillis: timeoutMillis}
+			}
+			requests[leader].Topics = append(requests[leader].Topics, kmsg.DeleteRecordsRequestTopic{Topic: t.name, Partitions: partitions})
+		}
+	}
+	return requests
+}
+
 func deleteRecords(s *Session, n int) Operation {
 	topics, producer := s.partitions(n), s.client()
-	req := &kmsg.DeleteRecordsRequest{TimeoutMillis: timeoutMillis}
-	for _, t := range topics {
-		partitions := each(t.partitions, func(p int32) kmsg.DeleteRecordsRequestTopicPartition {
-			return kmsg.DeleteRecordsRequestTopicPartition{Partition: p, Offset: -1}
-		})
-		req.Topics = append(req.Topics, kmsg.DeleteRecordsRequestTopic{Topic: t.name, Partitions: partitions})
+	requests := s.deleteRecordsRequests(topics)
+	leaders := slices.Collect(maps.Keys(requests))
+
+	var remaining atomic.Int64 // the sum of the log end offsets, less that of the new log start offsets
+	deleteAt := func(i int) error {
+		resp, err := send(s.admin.Broker(int(leaders[i])), requests[leaders[i]])
+		if err != nil {
+			return err
+		}
+		for _, t := range resp.(*kmsg.DeleteRecordsResponse).Topics {
+			for _, p := range t.Partitions {
+				remaining.Add(-p.LowWatermark)
+			}
+		}
+		return nil
 	}
 
-	var ends int64 // the sum of the log end offsets
 	return Operation{
 		Before: func() {
-			ends = 0
 			for _, written := range s.produce(producer, topics...) {
-				ends += written.Record.Offset + 1
+				remaining.Add(written.Record.Offset + 1)
 			}
 		},
-		Timed: func() {
-			var starts int64
-			for _, t := range s.ask(req).(*kmsg.DeleteRecordsResponse).Topics {
-				for _, p := range t.Partitions {
-					starts += p.LowWatermark
-				}
-			}
-			if starts != ends {
-				s.t.Fatalf("the log start offsets add up to %d, want %d", starts, ends)
+		Timed: func() { s.together(len(leaders), deleteAt) },
+		After: func() {
+			if left := remaining.Load(); left != 0 {
+				s.t.Fatalf("DeleteRecords has left %d records", left)
 			}
 		},
 	}

@@ -78,7 +78,16 @@ func (r Row) HasRatio() bool { return r.Kind < Command && !r.Reference }
 
 func (r Row) goal() Goal { return cmp.Or(r.Goals[r.Size], otherRows) }
 
-func (r Row) title() string { return strings.ReplaceAll(r.Title, "#", fmt.Sprint(r.Size)) }
+// plural finds the noun that a title counts.
+var plural = regexp.MustCompile(`(# (?:new |transactional )?\w+)s\b`)
+
+func (r Row) title() string {
+	title := r.Title
+	if r.Size == 1 {
+		title = plural.ReplaceAllString(title, "$1")
+	}
+	return strings.ReplaceAll(title, "#", fmt.Sprint(r.Size))
+}
 
 // all returns the features in the order in which they run. Topics are created and deleted before other
 // features fill the cluster. ACLs and quotas are late, because a change makes the nodes bypass their caches for some seconds.

@@ -11,7 +11,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"github.com/twmb/franz-go/pkg/kversion"
 	"golang.org/x/sync/errgroup"
 )
 
@@ -85,18 +84,9 @@ func (s *Session) WantSent(apis []kmsg.Key) {
 	}
 }
 
-// versions adds the APIs of streams groups, which franz-go does not send by default.
-func versions() *kversion.Versions {
-	all := kversion.Stable()
-	all.SetMaxKeyVersion(int16(kmsg.StreamsGroupHeartbeat), 0)
-	all.SetMaxKeyVersion(int16(kmsg.StreamsGroupDescribe), 0)
-	return all
-}
-
 func (s *Session) options(more ...kgo.Opt) []kgo.Opt {
 	return slices.Concat([]kgo.Opt{
 		kgo.SeedBrokers(s.Seeds...),
-		kgo.MaxVersions(versions()),
 		kgo.WithHooks(s),
 		kgo.DisableClientMetrics(),
 		kgo.ProducerLinger(0),
