@@ -41,14 +41,16 @@ func TestPausesOfConsumersOnDistantMachines(t *testing.T) {
 
 	report := fmt.Sprintf("The time from the start of a transfer until the consumer has read a later record from each of %d partitions. "+
 		"The machines are %s apart, and the goal is %s.\n\n", manyPartitions, distance, consumerGoal) +
-		"| Transfer | Records acknowledged | Records read | OffsetForLeaderEpoch requests |\n|---|---|---|---|\n"
+		"| Transfer | Command ended | Records acknowledged | Records read | OffsetForLeaderEpoch requests |\n|---|---|---|---|---|\n"
 	row := func(name string, event func()) time.Duration {
 		harness.Pause(t.Context(), transferEvery)
 		before := c.validations()
 		began := time.Now()
 		event()
+		ended := time.Since(began)
 		written, read := c.writeAndRead()
-		report += fmt.Sprintf("| %s | %.2f s | %.2f s | %.0f |\n", name, written.Sub(began).Seconds(), read.Sub(began).Seconds(), c.validations()-before)
+		report += fmt.Sprintf("| %s | %.2f s | %.2f s | %.2f s | %.0f |\n", name, ended.Seconds(),
+			written.Sub(began).Seconds(), read.Sub(began).Seconds(), c.validations()-before)
 		return read.Sub(began)
 	}
 

@@ -20,6 +20,7 @@ type fetches struct {
 	written   watch.Index // responses written; raised by the writer
 	loginKept time.Time   // see keepLoginEvery; owned by the reader
 	poll      *memoryPoll // nil if no Fetch has waited in memory since the last request; owned by the reader
+	validates bool        // the client has sent OffsetForLeaderEpoch since its last Fetch; owned by the reader
 	// noStreamUntil is the Unix time in nanoseconds before which no response is streamed; see visitStreamed.
 	noStreamUntil atomic.Int64
 }

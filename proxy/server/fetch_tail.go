@@ -38,6 +38,7 @@ type tailRead struct {
 // memoryPoll is a connection's Fetch that waits in memory.
 type memoryPoll struct {
 	handOver chan struct{} // closed when the broker must get it
+	expire   chan struct{} // closed when it must respond with what it has
 	done     chan struct{} // closed when it has its response, or the broker has it
 }
 
@@ -76,17 +77,22 @@ func (f *fetchState) serveFromMemory() bool {
 		t.stop()
 		return t.respond()
 	}
-	poll := &memoryPoll{handOver: make(chan struct{}), done: make(chan struct{})}
+	poll := &memoryPoll{handOver: make(chan struct{}), expire: make(chan struct{}), done: make(chan struct{})}
 	f.r.c.clientState.fetches.poll = poll
 	f.r.Go(f.r.API, func() {
 		defer close(poll.done)
-		t.wait(poll.handOver)
+		t.wait(poll)
 	})
 	return true
 }
 
 func (f *fetchState) maxWait() time.Duration {
 	return time.Duration(max(f.req.MaxWaitMs, 0)) * time.Millisecond
+}
+
+func (f *fetchState) setMaxWait(wait time.Duration) {
+	f.req.MaxWaitMs = int32((max(wait, 0) + time.Millisecond - 1).Milliseconds())
+	binary.BigEndian.PutUint32(f.r.Body[4:], uint32(f.req.MaxWaitMs)) // max_wait_ms follows the replica id
 }
 
 func (f *fetchState) mayUseMemory() bool {
@@ -143,15 +149,14 @@ func (t *tailRead) read() bool {
 func (t *tailRead) hasEnough() bool { return t.bytes >= int(min(t.req.MinBytes, t.req.MaxBytes)) }
 
 // wait is the long poll. It ends for the same reasons as one at the broker.
-func (t *tailRead) wait(handOver <-chan struct{}) {
-	inMemory, err := t.awaitRecords(handOver)
+func (t *tailRead) wait(poll *memoryPoll) {
+	inMemory, err := t.awaitRecords(poll)
 	t.stop()
 	switch {
 	case err != nil:
 		t.reply(t.failed(err))
 	case !inMemory || !t.respond():
-		t.req.MaxWaitMs = int32((max(time.Until(t.deadline), 0) + time.Millisecond - 1).Milliseconds())
-		binary.BigEndian.PutUint32(t.r.Body[4:], uint32(t.req.MaxWaitMs)) // max_wait_ms follows the replica id
+		t.setMaxWait(time.Until(t.deadline))
 		if err := t.askBroker(); err != nil {
 			t.r.slot.abandon(err)
 		}
@@ -159,7 +164,7 @@ func (t *tailRead) wait(handOver <-chan struct{}) {
 }
 
 // awaitRecords returns when the response is due, or as soon as the broker must serve the request.
-func (t *tailRead) awaitRecords(handOver <-chan struct{}) (inMemory bool, err error) {
+func (t *tailRead) awaitRecords(poll *memoryPoll) (inMemory bool, err error) {
 	timer := time.NewTimer(time.Until(t.deadline))
 	defer timer.Stop()
 	for expired := false; !expired && !t.hasEnough(); {
@@ -173,7 +178,9 @@ func (t *tailRead) awaitRecords(handOver <-chan struct{}) (inMemory bool, err er
 		case <-changed:
 		case <-timer.C:
 			expired = true
-		case <-handOver:
+		case <-poll.expire:
+			expired = true
+		case <-poll.handOver:
 			return false, nil
 		case <-t.r.Context.Done(): // the node stops, or the client is gone
 			return false, context.Cause(t.r.Context)

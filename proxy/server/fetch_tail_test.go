@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 )
@@ -113,6 +114,26 @@ func TestPollInMemoryGoesToTheBrokerBeforeTheNextRequest(t *testing.T) {
 	if got := fetched(receive[*kmsg.FetchResponse](conn, id, req))[partitionKey{"orders", 0}]; got.HighWatermark != 3 {
 		t.Errorf("code %d, high watermark %d", got.ErrorCode, got.HighWatermark)
 	}
+}
+
+func TestValidationEndsThePollsAroundIt(t *testing.T) {
+	f, p := tailFixture(t, nil)
+	conn, poll, validation := f.dial(), fetchOf(longPoll, fetchPart{name: "orders", offset: endOfTail}), endOfEpochRequest(-1)
+	wantEnd := func(which string, id int32, end int64) {
+		if got := fetched(receive[*kmsg.FetchResponse](conn, id, poll))[partitionKey{"orders", 0}]; got.ErrorCode != 0 || got.HighWatermark != end {
+			t.Errorf("%s: code %d, high watermark %d", which, got.ErrorCode, got.HighWatermark)
+		}
+	}
+	before := conn.send(poll)
+	validated := conn.send(validation)
+	wantEnd("the poll before it", before, endOfTail)
+	receive[*kmsg.OffsetForLeaderEpochResponse](conn, validated, validation)
+	wantEnd("the poll after it", conn.send(poll), endOfTail)
+
+	later := conn.send(poll)
+	watch.Pause(t.Context(), 3*pollAfterValidation)
+	f.cluster.setTail(p, []kafkawire.Batch{batchOf("a", "b", "c")})
+	wantEnd("a later poll, which waits for its record", later, 3)
 }
 
 func TestPollInMemoryEndsWhenTheClientBreaksTheProtocol(t *testing.T) {

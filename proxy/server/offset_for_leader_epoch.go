@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -88,4 +89,29 @@ func endOfEpoch(r *client.Request, t *proxy.Topic, asked kmsg.OffsetForLeaderEpo
 		epoch = max(epoch, t.LeaderEpoch(asked.Partition))
 	}
 	return epoch, end
+}
+
+// A consumer that validates is about to add partitions to its Fetch. Two polls for its other partitions would each delay that by
+// fetch.max.wait.ms: the one in front of the validation, and the one that the consumer sends before it has handled the responses.
+
+// pollAfterValidation is the time that a consumer gets to handle those responses.
+const pollAfterValidation = 50 * time.Millisecond
+
+// hurryValidation ends the first of these polls if it waits in memory. One at the broker runs out.
+func (c *conn) hurryValidation() {
+	fetches := &c.clientState.fetches
+	fetches.validates = true
+	if poll := fetches.poll; poll != nil {
+		close(poll.expire)
+		<-poll.done
+		fetches.poll = nil
+	}
+}
+
+// shortenAfterValidation limits the second of these polls.
+func (f *fetchState) shortenAfterValidation() {
+	if fetches := &f.r.c.clientState.fetches; fetches.validates {
+		fetches.validates = false
+		f.setMaxWait(min(f.maxWait(), pollAfterValidation))
+	}
 }

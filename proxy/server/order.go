@@ -26,6 +26,9 @@ func (p *pendingRequests) add(s *slot) { *p = append(slices.DeleteFunc(*p, watch
 
 // keepOrder waits for the requests that must precede this one. Produce does that itself (checkTransaction).
 func (c *conn) keepOrder(s *slot) (err error) {
+	if s.key == int16(kmsg.OffsetForLeaderEpoch) {
+		c.hurryValidation()
+	}
 	c.endMemoryPoll()
 	e := &c.earlier
 	switch kmsg.Key(s.key) {
