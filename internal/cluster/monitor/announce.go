@@ -25,9 +25,14 @@ const (
 	// After each pass over all partitions the loop sleeps pauseFactor times the pass's duration, at most maxPause.
 	pauseFactor = 4
 	maxPause    = 200 * time.Millisecond
-	// The first partitionBurst changes of partitions are announced at once. Further ones share an announcement every partitionPace.
-	partitionBurst = 8
-	partitionPace  = 40 * time.Millisecond
+)
+
+// An announcement about changed partitions has a cost, which grows with the partitions that it lists. A few changes are thus
+// announced at once, and those of hundreds of partitions share eight announcements a second.
+const (
+	costPerSecond = 800
+	leastCost     = 4
+	highestCost   = 100
 )
 
 // maxBoundTopics bounds the topics whose ids an announcement lists.
@@ -128,6 +133,7 @@ func (m *Monitor) announceLoop(ctx context.Context) {
 		}
 		select {
 		case <-m.own.announceDue:
+			t.Reset(announceEvery)
 		case <-t.C:
 		case <-ctx.Done():
 			return
@@ -140,12 +146,24 @@ func (m *Monitor) notePartitions() { watch.Signal(m.own.partitionsDue) }
 
 // announcePartitions lets the changes of many partitions share announcements, each of which makes every node build a view.
 func (m *Monitor) announcePartitions(ctx context.Context) {
-	pace := rate.NewLimiter(rate.Every(partitionPace), partitionBurst)
+	pace := rate.NewLimiter(costPerSecond, 2*highestCost)
 	for range watch.Each(ctx, m.own.partitionsDue) {
-		if pace.Wait(ctx) == nil {
+		if pace.WaitN(ctx, costOf(m.Announcements()[m.cfg.Self])) == nil {
 			m.Announce()
 		}
 	}
+}
+
+// costOf estimates the cost of the next announcement from the last one, which may be nil.
+func costOf(last *Announcement) int {
+	cost := leastCost
+	if last == nil {
+		return cost
+	}
+	for i := range last.Groups {
+		cost += len(last.Groups[i].Offline) + len(last.Groups[i].NotReady)
+	}
+	return min(cost, highestCost)
 }
 
 // pauseAfter sleeps pauseFactor times the time since begin. That caps the loop's CPU share when there are very many

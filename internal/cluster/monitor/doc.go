@@ -5,7 +5,8 @@
 //
 // Raft knows which node leads a group, but not whether that node's broker can serve. Each node therefore sends every peer an
 // announcement four times a second and at every change. It says whether the node's broker is up, which groups and partitions the
-// node serves, and how far it has applied each log. An announcement is not replicated, and expires after 1.5 s.
+// node serves, and how far it has applied each log. An announcement is not replicated, and expires after 1.5 s. When many
+// partitions change, they share announcements, and a new view builds only the topics that have changed.
 //
 // A leader announces a group once it has applied every entry of earlier terms. It announces a partition once its broker has
 // everything that was committed before its term. The view names a leader only if that node's announcement is valid and Raft agrees.
