@@ -48,35 +48,46 @@ func (rq *Requests) awaitCreated(ctx context.Context, id uint64, spec proxy.Topi
 	if err := rq.AwaitPartitions(ctx, id, spec.Name, int(spec.Partitions)); err != nil {
 		return err
 	}
-	led, wait := false, leaderlessFor
+	wait := leaderlessFor
 	if deadline, ok := ctx.Deadline(); ok {
 		wait = min(wait, time.Until(deadline)/2) // respond before the client times out
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, (wait+time.Until(deadline))/2)
+		defer cancel()
 	}
-	moment, cancel := context.WithTimeout(ctx, wait)
+
+	outcome := make(chan error, 1)
+	go func() { outcome <- rq.awaitLeadersOrRemove(id, spec, wait) }()
+	for {
+		s, changed := rq.view.Published()
+		if s.Leaderless() > maxLeaderlessToWait {
+			return nil
+		}
+		select {
+		case err := <-outcome:
+			return err
+		case <-changed:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// awaitLeadersOrRemove checks a new topic with the brokers again if it has no leaders after that wait. It outlives the request.
+func (rq *Requests) awaitLeadersOrRemove(id uint64, spec proxy.TopicSpec, wait time.Duration) error {
+	moment, cancel := context.WithTimeout(context.Background(), wait)
 	defer cancel()
 	err := rq.awaitTopic(moment, id, func(s *monitor.Published) bool {
 		t := s.Topic(id, spec.Name)
-		led = t != nil && t.Leaderless() == 0
-		return led || s.Leaderless() > maxLeaderlessToWait
+		return t != nil && t.Leaderless() == 0
 	})
 	switch {
-	case led, err != nil && moment.Err() == nil:
+	case err == nil, moment.Err() == nil:
 		return err
 	case rq.topics == nil:
 		return nil
 	}
-	refused := make(chan error, 1)
-	go func() { refused <- rq.removeIfRefused(id, spec) }()
-	var late <-chan time.Time
-	if deadline, ok := ctx.Deadline(); ok {
-		late = time.After(time.Until(deadline) / 2)
-	}
-	select {
-	case err := <-refused:
-		return err
-	case <-late:
-		return nil
-	}
+	return rq.removeIfRefused(id, spec)
 }
 
 // removeIfRefused deletes a new topic if a broker rejects it, even if the client was already told that it was created.
