@@ -270,7 +270,8 @@ raft:
   leader_lease_timeout: 400ms
 
   # How long an idle leader waits before it sends the commit index to its followers. A
-  # longer time reduces the load of an idle cluster.
+  # longer time reduces the load of an idle cluster. Changes of topics, configs and ACLs do
+  # not wait for it.
   commit_timeout: 50ms
 
   # The maximum number of log entries in one AppendEntries request, 1 to 1024. With 0,
