@@ -29,14 +29,9 @@ type classicGroup struct {
 func (g *classicGroup) form() {
 	g.name = freshName()
 	g.ids = make([]string, len(g.clients))
-	g.together(len(g.ids), func(i int) error {
-		resp, err := send(g.clients[i], g.joinRequest(i), kerr.MemberIDRequired.Code)
-		if err == nil {
-			g.ids[i] = resp.(*kmsg.JoinGroupResponse).MemberID
-		}
-		return err
-	})
+	g.must(g.register(0))
 	g.ask(g.joinRequest(0))
+	g.together(len(g.ids)-1, func(i int) error { return g.register(1 + i) })
 
 	others := make(chan error, len(g.ids))
 	for i := 1; i < len(g.ids); i++ {
@@ -53,6 +48,15 @@ func (g *classicGroup) form() {
 	for range len(g.ids) - 1 {
 		g.must(<-others)
 	}
+}
+
+// register gets member i its id.
+func (g *classicGroup) register(i int) error {
+	resp, err := send(g.clients[i], g.joinRequest(i), kerr.MemberIDRequired.Code)
+	if err == nil {
+		g.ids[i] = resp.(*kmsg.JoinGroupResponse).MemberID
+	}
+	return err
 }
 
 // joinRequest has new metadata each time, which makes the coordinator begin a rebalance.
