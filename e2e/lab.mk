@@ -45,7 +45,7 @@ FROM     ?= data/bench
 # bench-features: e2e/bench/features/README.md explains these. It also takes ROWS, ROUNDS, WARM, ONLY and PROFILE.
 LARGE    ?=
 BINARY   ?=
-LONG     := ^(TestAged|TestSoak|TestRealSize|Test.*DuringALoad|TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestCopiedLogs|TestBench|TestBenchFeatures|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestBenchRestart|TestBenchBackup|TestBenchBacklog|TestStreamsGroupThroughKills|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFloating.*|TestSick|TestFromOneToThree|TestReboots|TestMachineByHand|TestRunbooks|TestTutorial.*|TestDrill|TestLateEndTxn|TestStreamsThroughKills|TestOldClients|TestClientsThroughAnUpgrade|TestPausesInPlannedTransfers)$$
+LONG     := ^(TestAged|TestSoak|TestRealSize|Test.*DuringALoad|TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestCopiedLogs|TestBench|TestBenchFeatures|TestBenchTrace|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestBenchRestart|TestBenchBackup|TestBenchBacklog|TestStreamsGroupThroughKills|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFloating.*|TestSick|TestFromOneToThree|TestReboots|TestMachineByHand|TestRunbooks|TestTutorial.*|TestDrill|TestLateEndTxn|TestStreamsThroughKills|TestOldClients|TestClientsThroughAnUpgrade|TestPausesInPlannedTransfers)$$
 
 # sick: how long the row overload lasts. It also takes ROWS and OLD.
 OVERLOAD ?= 10m
@@ -78,7 +78,7 @@ KARAPACE ?=
 KAFDROP  ?=
 WRITE    ?=
 
-.PHONY: test-busy matrix largest simulate slips progress backup-model mutant-overlay aged soak soak-verdict real-size segments core e2e coordinators cutoff floating sick one-to-three move-commits exchange reboots machine runbooks drill exactly-once witness chaos lab failpoints mutants bench bench-features bench-page bench-limits bench-verify bench-restart bench-commits bench-backlog bench-backup compat copied-logs old-clients transfer-pauses strangers fuzz
+.PHONY: test-busy matrix largest simulate slips progress backup-model mutant-overlay aged soak soak-verdict real-size segments core e2e coordinators cutoff floating sick one-to-three move-commits exchange reboots machine runbooks drill exactly-once witness chaos lab failpoints mutants bench bench-features bench-page bench-trace bench-limits bench-verify bench-restart bench-commits bench-backlog bench-backup compat copied-logs old-clients transfer-pauses strangers fuzz
 
 test-busy: ## make test-full five times in a row, while a busy loop takes each core: make test-busy ROUNDS=1
 	.ci/busy $(or $(ROUNDS),5) $(MAKE) test-full TEST_FLAGS=-count=1
@@ -206,6 +206,10 @@ bench-features: ## every API and command beside a native cluster: make bench-fea
 
 bench-page: ## the tables of a run again, from its samples: make bench-page FROM=data/bench/DIRECTORY
 	$(GO) run ./e2e/bench/page '$(FROM)' docs
+
+bench-trace: ## where a single record's time goes, by Go's execution tracer: make bench-trace WARM=10 SPAN=3
+	BENCH_WARM='$(WARM)' BENCH_SECONDS='$(SPAN)' BENCH_TRY='$(TRY)' BENCH_ONLY=b BENCH_ROWS='^consumed(200|1000)$$' BENCH_OUT='$(CURDIR)/data/bench-trace' \
+	  $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestBenchTrace$$' ./e2e/bench
 
 bench-limits: ## what hashicorp/raft alone reaches, and what moving the bytes costs
 	BENCH_ROUNDS='$(ROUNDS)' BENCH_SECONDS='$(SPAN)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestBench(Ceiling|BareBytes)$$' ./e2e/bench

@@ -83,6 +83,8 @@ type bench struct {
 	topics    int
 	peerPorts map[int]int // where the native brokers listen for each other
 	profiles  string      // how the profiles of the next sample are named; empty: there are none
+
+	clientTimes *clientTimes // nil unless a sample is traced
 }
 
 func newBench(t *testing.T) *bench {

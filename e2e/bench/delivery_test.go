@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,9 +20,13 @@ import (
 // origin makes the times in records independent of the wall clock.
 var origin = time.Now()
 
+// stampEnd follows a stamp, so that it can be found in the bytes of a request.
+var stampEnd = []byte("\xffstamped")
+
 // stamp replaces the first bytes of a record's value with the time at which it is due.
 func stamp(r *kgo.Record, due time.Time) {
 	value := binary.BigEndian.AppendUint64(make([]byte, 0, len(r.Value)), uint64(due.Sub(origin)))
+	value = append(value, stampEnd...)
 	r.Value = append(value, r.Value[len(value):]...)
 }
 
@@ -44,7 +49,8 @@ func (b *bench) follow(ctx context.Context, p *producers) *follower {
 			}
 		}
 	}
-	cl, err := kgo.NewClient(append(harness.ClientOpts(p.log.side.Seeds), kgo.FetchMaxWait(500*time.Millisecond),
+	times := b.clientTimes
+	cl, err := kgo.NewClient(append(slices.Concat(harness.ClientOpts(p.log.side.Seeds), times.options()), kgo.FetchMaxWait(500*time.Millisecond),
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{p.log.name: from}))...)
 	b.must(err)
 
@@ -55,6 +61,7 @@ func (b *bench) follow(ctx context.Context, p *producers) *follower {
 		for ctx.Err() == nil {
 			cl.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
 				f.delays.Add(time.Since(origin) - time.Duration(binary.BigEndian.Uint64(r.Value)))
+				times.noteConsumed(r)
 				f.received.Add(1)
 			})
 		}
@@ -92,6 +99,11 @@ func (b *bench) migratedTopic(ctx context.Context, s *side, partitions int) *top
 
 // delivery is latency on a migrated topic, with a consumer at its end.
 func (b *bench) delivery(s *side, row report.Row) report.Sample {
+	return b.deliver(s, row, func(ctx context.Context, p *producers, d time.Duration) { p.paceFor(ctx, d) })
+}
+
+// deliver is delivery with a function that sends for a time.
+func (b *bench) deliver(s *side, row report.Row, send func(context.Context, *producers, time.Duration)) report.Sample {
 	ctx, cancel := context.WithTimeout(b.t.Context(), samplePatience)
 	defer cancel()
 	l := b.migratedTopic(ctx, s, row.Load.Partitions)
@@ -103,7 +115,7 @@ func (b *bench) delivery(s *side, row report.Row) report.Sample {
 	sample := b.measured(ctx, p, func(d time.Duration) {
 		b.must(f.await(ctx, p.acked.Load()-unread))
 		f.delays.Reset()
-		p.paceFor(ctx, d)
+		send(ctx, p, d)
 	})
 	b.must(f.await(ctx, p.acked.Load()-unread))
 	sample[report.Delivery] = f.delays.At(0.5)

@@ -115,7 +115,7 @@ func (b *bench) newProducers(l *topicLog, load report.Load, more func(i int) []k
 // producers returns when each has written to each partition: connections and producer ids
 // are not what is measured.
 func (b *bench) producers(ctx context.Context, l *topicLog, load report.Load) *producers {
-	p := b.newProducers(l, load, func(int) []kgo.Opt { return nil })
+	p := b.newProducers(l, load, func(int) []kgo.Opt { return b.clientTimes.options() })
 	var wg sync.WaitGroup
 	for i, cl := range p.clients {
 		wg.Go(func() {

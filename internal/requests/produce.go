@@ -14,6 +14,7 @@ import (
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/sys/failpoint"
+	"lockstep/internal/sys/tracemark"
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
@@ -145,6 +146,7 @@ func (rq *Requests) append(in *partlog.Transaction, topic *proxy.Topic, partitio
 	batch.Batch.SetCertainMark(batch.Batch.MayBeCertain() && a.of.marksCertain(now))
 	a.Batch = proposer.Batch{Part: batch, Transaction: in, Proposed: now, OutcomeTimeout: outcomeTimeout(a.idempotent, deadline.Sub(now)), Owner: a}
 	a.of.deadlines.add(a, deadline)
+	tracemark.Note(tracemark.Proposed, now.UnixNano())
 	g.ProposeBatch(tp, &a.Batch, a.of)
 	if a.responded.Load() { // it may have expired before it was queued
 		g.Withdraw(&a.Batch)
@@ -193,6 +195,7 @@ func (ga *groupAppends) Committed(batches []*proposer.Batch, r *fsm.Result, stor
 			continue
 		}
 		failpoint.Hit(failpoint.ResultAfter)
+		tracemark.Note(tracemark.Committed, b.Proposed.UnixNano(), int64(ga.group.ID), int64(r.At.Index), int64(r.TP.Partition), b.Result.BaseOffset)
 		ga.requests.stages.commit.Observe(now.Sub(b.Proposed).Seconds())
 		if b.Result.Verdict == fsm.Appended {
 			appended = append(appended, a)

@@ -2,8 +2,8 @@
 // coalesce (many callers share one request or fsync),
 // durable, smallfile, boltfile and acl (files), quorum (majorities), shell (quoting),
 // logqueue, progress and words (output, rates and estimates), finding (what status reports),
-// advice (risky operator instructions), maxprocs (GOMAXPROCS) and timerslack (fewer wake-ups). failpoint and poison
-// are test hooks that do nothing without their build tag.
+// advice (risky operator instructions), maxprocs (GOMAXPROCS), timerslack (fewer wake-ups) and tracemark (marks in
+// an execution trace). failpoint and poison are test hooks that do nothing without their build tag.
 //
 // This folder may import no other.
 package sys

@@ -160,6 +160,7 @@ func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
 	mux.HandleFunc("POST /log-level", handleChange(s.setLogLevel))
 	mux.HandleFunc("GET /goroutines", s.goroutines)
 	mux.HandleFunc("GET /profile", s.profile)
+	mux.HandleFunc("GET /trace", s.trace)
 	mux.HandleFunc("GET /log", limitConcurrency(logReaders, s.log))
 	mux.HandleFunc("GET /metrics", s.serveMetrics(newRegistry(c, cfg)))
 	s.http = &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute}

@@ -7,7 +7,11 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"runtime/pprof"
+	"runtime/trace"
+	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 func TestProfile(t *testing.T) {
@@ -35,4 +39,26 @@ func TestProfile(t *testing.T) {
 	if w := ask(t.Context(), "1"); w.Code != http.StatusConflict {
 		t.Errorf("beside another profile: status %d", w.Code)
 	}
+}
+
+func TestTrace(t *testing.T) {
+	w := httptest.NewRecorder()
+	New(Config{}, nil, nil, nil).http.Handler.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), "GET", "/trace?seconds=0.01", nil))
+	if header, _, _ := strings.Cut(w.Body.String(), "\x00"); !strings.HasSuffix(header, " trace") || trace.IsEnabled() {
+		t.Errorf("status %d, a body that begins with %.20q, and the tracer runs: %t", w.Code, header, trace.IsEnabled())
+	}
+}
+
+func TestRecordingEndsWhenItIsFull(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		start := func(w io.Writer) error {
+			_, err := w.Write(make([]byte, largestTrace))
+			return err
+		}
+		began := time.Now()
+		record(httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), "GET", "/trace?seconds=60", nil), start, func() {})
+		if took := time.Since(began); took != 0 {
+			t.Errorf("it went on for %s", took)
+		}
+	})
 }

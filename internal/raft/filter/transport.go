@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/internal/raft/filter/pipeline"
+	"lockstep/internal/sys/tracemark"
 	"lockstep/internal/sys/watch"
 	"lockstep/transport"
 )
@@ -184,6 +185,9 @@ func (t *Transport) askRaft(in incoming) (any, error) {
 	}
 	select {
 	case r := <-responses:
+		if req, ok := in.request.(*raft.AppendEntriesRequest); ok {
+			tracemark.Note(tracemark.Stored, int64(t.cfg.Group), int64(lastIndex(req)))
+		}
 		return r.Response, r.Error
 	case <-t.ctx.Done():
 		return nil, raft.ErrTransportShutdown
@@ -330,6 +334,7 @@ func (s *appendStream) Send(req *raft.AppendEntriesRequest) error {
 	if err := s.t.beforeSend(out); err != nil {
 		return err
 	}
+	s.mark(tracemark.Sent, req)
 	return s.stream.Send(out.request)
 }
 
@@ -337,7 +342,12 @@ func (s *appendStream) Receive(req *raft.AppendEntriesRequest, sent time.Time, r
 	if err := s.stream.Receive(resp); err != nil {
 		return err
 	}
+	s.mark(tracemark.Confirmed, req)
 	return s.t.afterResponse(&outgoing{ctx: s.ctx, to: s.to, request: req, response: resp, sent: sent, peer: s.stream.Peer})
+}
+
+func (s *appendStream) mark(mark string, req *raft.AppendEntriesRequest) {
+	tracemark.Note(mark, int64(s.t.cfg.Group), int64(lastIndex(req)), int64(s.stream.Peer.NodeID))
 }
 
 func (s *appendStream) Close() error {

@@ -195,6 +195,7 @@ func measuringSteps() []step {
 		{"bench/suspended", 4 * minute, kafka, "make bench-suspended ROUNDS=1"},
 		{"bench/commits", 8 * minute, "", "make bench-commits"},
 		{"bench/recover", 6 * minute, "", "make bench-recover"},
+		{"bench/trace", 3 * minute, kafka, "make bench-trace WARM=10"},
 		{"bench/limits", 3 * minute, "", "make bench-limits ROUNDS=1"},
 	}
 }
@@ -274,7 +275,7 @@ var ownSteps = []string{
 	"TestFromOneToThree", "TestMoveLosesNoCommit", "TestExchangeWithZooKeeper", "TestExchangeWithLogins", "TestReleases", "TestZooKeeperGetsNoFiles",
 	"TestAged", "TestSoak", "TestRealSize", "TestChaos", "TestKillAtEveryFailpoint", "TestMutants", "TestWitnessFailures", "TestWitnessLeaderKills",
 	"TestAnsibleComesToRest", "TestRunbooks", "TestTutorial", "TestDrill", "TestSick", "TestFloatingFaults", "TestFloatingBesideNetworkManagers",
-	"TestCompat", "TestCopiedLogs", "TestCoordinatorLoss", "TestCutOff", "TestLab", "TestBench", "TestBenchCeiling", "TestBenchBareBytes", "TestBenchBackup", "TestBenchRestart", "TestStrangers",
+	"TestCompat", "TestCopiedLogs", "TestCoordinatorLoss", "TestCutOff", "TestLab", "TestBench", "TestBenchTrace", "TestBenchCeiling", "TestBenchBareBytes", "TestBenchBackup", "TestBenchRestart", "TestStrangers",
 	"TestOldClients", "TestClientsThroughAnUpgrade", "TestPausesInPlannedTransfers", "TestReboots", "TestMachineByHand", "TestKafkaAcceptsCertainBatches",
 	"TestExtremeTopicConfigs", "TestBenchFeatures",
 }
