@@ -15,12 +15,17 @@ import (
 //   - While other threads wait for this CPU. The entry would only take CPU time from them, and
 //     more batches arrive meanwhile. With an idle CPU, there is no such wait.
 //
+// The batches must also have arrived at a high rate. A long wait collects several batches at any rate, so their number alone would
+// let each wait cause the next one.
+//
 // Transactional batches never merge, and each transaction needs several small entries to begin and to end. Under heavy
 // transactional load every entry is followed by the CPU wait, so that transactions share entries.
 
 const (
 	// busyParts is how many batches an entry must have saved by merging for the next one to linger.
 	busyParts = 4
+	// busyGap is the longest mean time between the arrivals of those batches.
+	busyGap = 2 * time.Millisecond
 	// brokerTimeout bounds the wait for the broker. An offline partition hits it only once, then proposes nothing more.
 	brokerTimeout = 10 * time.Millisecond
 	// The CPU wait is at most yieldFactor times the entry's latency, and at most longestYield.
@@ -49,14 +54,9 @@ type busyGroup struct {
 
 // beginLinger returns what the next entry waits for, or nil if it need not wait.
 func (pr *Proposer) beginLinger(proposals []*proposal) *entryLinger {
-	commands, parts := 0, 0
-	for _, p := range proposals {
-		if p.merged != nil {
-			commands, parts = commands+1, parts+len(p.merged.batches)
-		}
-	}
+	commands, parts, arrivedWithin := countBatches(proposals)
 	g := &pr.busy
-	if parts-commands < busyParts {
+	if parts-commands < busyParts || arrivedWithin > time.Duration(parts)*busyGap {
 		return g.transactionLinger(proposals, time.Now())
 	}
 	l := &entryLinger{left: commands, done: make(chan struct{}), began: time.Now(), timeout: g.brokerTimeout, group: g}
@@ -66,6 +66,29 @@ func (pr *Proposer) beginLinger(proposals []*proposal) *entryLinger {
 		}
 	}
 	return l
+}
+
+// countBatches returns the number of an entry's merged batches and of their parts, and the time between the first and the last
+// arrival of a part.
+func countBatches(proposals []*proposal) (commands, parts int, arrivedWithin time.Duration) {
+	var first, last time.Time
+	for _, p := range proposals {
+		if p.merged == nil {
+			continue
+		}
+
+		commands++
+		parts += len(p.merged.batches)
+		for _, b := range p.merged.batches {
+			if first.IsZero() || b.Proposed.Before(first) {
+				first = b.Proposed
+			}
+			if b.Proposed.After(last) {
+				last = b.Proposed
+			}
+		}
+	}
+	return commands, parts, last.Sub(first)
 }
 
 // transactionLinger returns a linger with only the CPU wait under heavy transactional load, else nil.

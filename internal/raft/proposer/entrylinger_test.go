@@ -7,16 +7,35 @@ import (
 	"lockstep/fsm"
 )
 
+// afterMergedEntry returns a rig that has committed five batches as one, which the broker lacks. They arrived gap apart.
+func afterMergedEntry(t *testing.T, brokerTimeout, gap time.Duration) *brokerRig {
+	r := newBrokerRig(t)
+	r.b.busy.brokerTimeout = brokerTimeout
+	r.small("a")
+	r.commit(0)
+
+	first := time.Now().Add(-time.Second)
+	for i, name := range []string{"b", "c", "d", "e", "f"} {
+		b := r.batch(name, 0, 10)
+		b.Proposed = first.Add(time.Duration(i) * gap)
+		r.send(0, b)
+	}
+	(<-r.stored)()
+	r.commit(5)
+	return r
+}
+
+// Batches that have merged only because they waited long do not make the next entry wait too.
+func TestOneWaitDoesNotCauseTheNext(t *testing.T) {
+	r := afterMergedEntry(t, time.Hour, 2*busyGap)
+	r.send(1, r.batch("other", 0, 10))
+	r.commit(0)
+}
+
 // After an entry with many small batches, other partitions wait for the broker, but not for long.
 func TestBusyGroupWaitsForTheBroker(t *testing.T) {
 	for _, timeout := range []time.Duration{time.Hour, brokerTimeout} {
-		r := newBrokerRig(t)
-		r.b.busy.brokerTimeout = timeout
-		r.small("a")
-		r.commit(0)
-		r.small("b", "c", "d", "e", "f")
-		(<-r.stored)()
-		r.commit(5)
+		r := afterMergedEntry(t, timeout, busyGap/2)
 		r.send(1, r.batch("other", 0, 10))
 		if stored := <-r.stored; timeout == time.Hour {
 			r.none("the broker lacks the merged batch")
