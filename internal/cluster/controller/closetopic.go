@@ -12,27 +12,37 @@ func (c *Controller) closeTopic(ctx context.Context, index uint64, t *fsm.Catalo
 	results, err := c.inGroups(ctx, t.Groups, fsm.KindClose, func(uint32) any {
 		return fsm.Close{CatalogIndex: index, Topic: t.ID, Name: t.Name}
 	})
+	ends := c.topics.noteEnds(t, results)
 	if err != nil {
 		return err
 	}
 
 	closed := fsm.TopicClosed{Topic: t.ID}
 	if c.node.FeatureLevel() >= fsm.FinalEndsLevel {
-		closed.Ends = finalEnds(t, results)
+		closed.Ends = ends
 	}
 	return c.submit(ctx, fsm.KindTopicClosed, closed)
 }
 
-// finalEnds returns the log end offsets of the partitions that clients have seen. Only the first Close in a group returns them, so
-// they stay unknown if an earlier attempt has closed the partitions.
-func finalEnds(t *fsm.CatalogTopic, results []fsm.Result) []int64 {
-	ends := slices.Repeat([]int64{fsm.UnknownEnd}, int(t.Opened))
+// noteEnds returns the log end offsets of the partitions that clients have seen. Only the first Close in a group returns them, so
+// they are kept for the next attempt. They stay unknown if another leader has closed the partitions.
+func (w *topicWork) noteEnds(t *fsm.CatalogTopic, results []fsm.Result) []int64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	change := w.changes[keyOf(t)]
+	if change == nil { // it was forgotten during the attempt
+		change = new(pendingChange)
+	}
+	if change.ends == nil {
+		change.ends = slices.Repeat([]int64{fsm.UnknownEnd}, int(t.Opened))
+	}
 	for _, r := range results {
 		for partition, end := range r.Closed.LogEnds {
-			if partition < t.Opened {
-				ends[partition] = end
+			if int(partition) < len(change.ends) {
+				change.ends[partition] = end
 			}
 		}
 	}
-	return ends
+	return slices.Clone(change.ends)
 }

@@ -102,6 +102,7 @@ func (c *Controller) unconfirmedTopics(ctx context.Context, index uint64, topics
 		return nil
 	}
 
+	c.node.Catalog().SendCommit() // the voters wait for the index, whose entry may be a commit of offsets
 	var asking sync.WaitGroup
 	defer asking.Wait()
 	ctx, cancel := c.withTimeout(ctx, submitTimeout)

@@ -50,7 +50,11 @@ func TestMajorityConfirmsADeletionAtOnce(t *testing.T) {
 				}
 
 				began := time.Now()
-				r.Submit(leader.Node, fsm.CatalogGroup, fsm.KindDeleteTopic, fsm.DeleteTopic{Topic: topic.ID})
+				// The catalog's last entry may be a commit of offsets. Its proposer does not send the commit index, and nor does this one.
+				deletion := fsm.Control(fsm.KindDeleteTopic, fsm.DeleteTopic{Topic: topic.ID})
+				if _, err := leader.Node.Catalog().ProposeAndWait(r.Ctx(), deletion); err != nil {
+					t.Fatal(err)
+				}
 				r.Holds(leader, fsm.CatalogGroup, "the deletion", func(s *fsm.Group) bool { return s.Catalog.WasDeleted(topic.ID) })
 				if took := time.Since(began); took > 100*time.Millisecond {
 					t.Errorf("the deletion took %s", took)

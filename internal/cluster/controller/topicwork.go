@@ -47,6 +47,7 @@ type pendingChange struct {
 	waitingSince time.Time // the start of the first unconfirmed attempt in a row
 	waitsFor     []int32   // the voters that did not confirm the newest attempt, if it was not confirmed
 	reported     bool
+	ends         []int64 // of a deleted topic's partitions, as far as its groups have reported them
 }
 
 // claim forgets all changes but those of the pending topics, and claims as many of these topics as there are free workers. The
