@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -34,6 +33,7 @@ type Conn struct {
 	Transactions proxy.Transactions
 	Settings     *topicsettings.Effective
 	Broker       *upstream.Conn
+	SharedItems  ItemSlots
 
 	BrokerTimeout time.Duration // for a response of the broker
 	ProbeTimeout  time.Duration // for an authorization probe, if no other response of the broker is pending
@@ -168,22 +168,4 @@ func (r *Request) AwaitView(timeout time.Duration, fits func(*proxy.View) bool) 
 	ctx, cancel := context.WithTimeout(r.Context, timeout)
 	defer cancel()
 	return watch.Until(ctx, r.Cluster.Changed, fits)
-}
-
-// ItemsAtOnce is how many items of a request are worked on at once. They share Raft entries, quorum checks and broker requests. The
-// limit only bounds the goroutines of a request, and the work that another client's request may find ahead of it.
-const ItemsAtOnce = 1000
-
-// Each runs fn for 0 to n-1, up to ItemsAtOnce at a time, and returns when all have returned.
-func (r *Request) Each(n int, fn func(int)) {
-	var wg sync.WaitGroup
-	free := make(chan struct{}, ItemsAtOnce)
-	for i := range n {
-		free <- struct{}{}
-		wg.Go(func() {
-			r.Guard(r.API, func() { fn(i) })
-			<-free
-		})
-	}
-	wg.Wait()
 }
