@@ -5,10 +5,12 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
+	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/replica/foreigntopics"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
@@ -39,7 +41,7 @@ func TestCreateTopicTakesOutWhatBrokersRefuse(t *testing.T) {
 		r, held := clustertest.ForeignRig(t)
 		lead := r.LeaderOf(1)
 		r.RefusePartitions(0, 1, 2)
-		held[lead.ID].RefuseLater("late", &foreigntopics.Obstacle{Code: kerr.PolicyViolation.Code, Message: "no topics on Fridays"})
+		held[lead.ID].RefuseLater("late", policyViolation)
 		err := r.Members[1].Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "late", Partitions: 3})
 		var ke *proxy.KafkaError
 		if !errors.As(err, &ke) || ke.Code != kerr.PolicyViolation.Code || !strings.Contains(ke.Message, "no topics on Fridays") {
@@ -56,7 +58,7 @@ func TestCreateTopicLeavesWhatOthersHave(t *testing.T) {
 		r, held := clustertest.ForeignRig(t)
 		lead := r.LeaderOf(1)
 		r.RefusePartitions(1)
-		held[lead.ID].RefuseLater("late", &foreigntopics.Obstacle{Code: kerr.PolicyViolation.Code, Message: "no topics on Fridays"})
+		held[lead.ID].RefuseLater("late", policyViolation)
 
 		// Another node may see the topic before the leader has announced that its partition is not ready.
 		err := lead.Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "late", Partitions: 3})
@@ -64,5 +66,46 @@ func TestCreateTopicLeavesWhatOthersHave(t *testing.T) {
 			t.Errorf("the client is told %v", err)
 		}
 		r.Holds(lead, fsm.CatalogGroup, "the topic still", func(g *fsm.Group) bool { return g.Catalog.TopicByName("late").State == fsm.TopicLive })
+	})
+}
+
+var policyViolation = &foreigntopics.Obstacle{Code: kerr.PolicyViolation.Code, Message: "no topics on Fridays"}
+
+// A broker that is too busy to validate a topic has not accepted it.
+func TestBusyBrokersAreAskedAgain(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r, held := clustertest.ForeignRig(t)
+		r.RefusePartitions(0, 1, 2)
+		for _, b := range held {
+			b.Refuse("late", policyViolation)
+			b.StayBusy(15 * time.Second)
+		}
+
+		began := time.Now()
+		if err := r.Members[1].Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "late", Partitions: 3}); err != nil {
+			t.Fatal(err)
+		}
+		if took := time.Since(began); took > 10*time.Second {
+			t.Errorf("the client waited for %s of simulated time", took)
+		}
+		r.Holds(r.Members[1], fsm.CatalogGroup, "the deletion", func(g *fsm.Group) bool { return g.Catalog.WasDeleted(1) })
+	})
+}
+
+// A node shows a leader for a new partition until that leader has announced that its broker lacks the partition.
+func TestRefusedTopicIsDeletedAlthoughItSeemedToHaveLeaders(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r, held := clustertest.ForeignRig(t)
+		via := r.Members[1]
+		held[2].RefuseLater("late", policyViolation)
+		if err := via.Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "late", Partitions: 3}); err != nil {
+			t.Fatal(err)
+		}
+
+		r.RefusePartitions(0, 1, 2)
+		r.Sees(via, "no leaders", func(s *monitor.Published) bool { return s.Leaderless() == 3 })
+		r.Holds(via, fsm.CatalogGroup, "the deletion", func(g *fsm.Group) bool { return g.Catalog.WasDeleted(1) })
 	})
 }

@@ -9,6 +9,8 @@ import (
 const (
 	ForgetAtOnce  = forgetAtOnce
 	ProducerBlock = producerBlock
+
+	MaxGroupVisits = maxGroupVisits
 )
 
 var ErrClosing = errClosing

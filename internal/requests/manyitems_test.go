@@ -9,6 +9,8 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/requests"
+	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
 )
@@ -91,5 +93,54 @@ func TestChangesOfManyTopicsShareRaftEntries(t *testing.T) {
 				t.Errorf("change %d of %d topics took %d Raft entries", i, topics, used)
 			}
 		}
+	})
+}
+
+func liveTopics(m *clustertest.Member) (n int) {
+	m.Node.Catalog().Read(func(g *fsm.Group) {
+		for _, t := range g.Catalog.Topics {
+			if t.State == fsm.TopicLive {
+				n++
+			}
+		}
+	})
+	return n
+}
+
+func TestManyConsumerGroupsLimitTheDeletionsOfAnEntry(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const groups = 4000
+		const limit = requests.MaxGroupVisits / groups
+		r, _ := followerOfTheCatalog(t, 20*time.Millisecond)
+		leader := r.LeaderOf(fsm.CatalogGroup)
+		kept := r.Create(leader, "kept", 1)
+		var all sync.WaitGroup
+		for n := range groups {
+			all.Go(func() { r.Commit(fmt.Sprint("g", n), offsetOf(kept, 1)) })
+		}
+		topics := make([]*proxy.Topic, 3*limit)
+		for n := range topics {
+			all.Go(func() { topics[n] = r.Create(leader, fmt.Sprint("t", n), 1) })
+		}
+		all.Wait()
+
+		for _, topic := range topics {
+			all.Go(func() {
+				if err := leader.Cluster.DeleteTopic(r.Ctx(), topic); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		before := len(topics) + 1
+		watch.Until(r.Ctx(), leader.Node.Catalog().CatalogChanged().Changed, func(uint64) bool {
+			live := liveTopics(leader)
+			if before-live > limit {
+				t.Errorf("%d topics were deleted at once", before-live)
+			}
+			before = live
+			return live == 1
+		})
+		all.Wait()
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"golang.org/x/sync/semaphore"
 
 	"lockstep/fsm"
 	"lockstep/internal/cluster/monitor"
@@ -104,6 +105,7 @@ type Requests struct {
 	catalogCheck *sharedCheck
 	leaderChecks map[uint32]*sharedCheck // by group; fixed after Open
 	coordinator  groupCoordinator
+	groupVisits  *semaphore.Weighted // see maxGroupVisits
 }
 
 const (
@@ -120,7 +122,7 @@ var errClosing = errors.New("the node is stopping")
 func New(cfg Config, n *raftnode.Node, a Applier, v View, topics TopicChecker) *Requests {
 	log := cfg.Logger.Named("cluster")
 	rq := &Requests{cfg: cfg, log: log, node: n, applier: a, view: v, topics: topics,
-		stages: newStages(), producerIDs: newProducerIDs(),
+		stages: newStages(), producerIDs: newProducerIDs(), groupVisits: semaphore.NewWeighted(maxGroupVisits),
 		catalogCheck: newSharedCheck(), leaderChecks: make(map[uint32]*sharedCheck)}
 	rq.appends = newGroupAppends(rq)
 	rq.ctx, rq.cancel = context.WithCancel(context.Background())

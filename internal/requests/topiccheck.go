@@ -8,6 +8,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
 )
 
@@ -18,6 +19,8 @@ import (
 const (
 	// topicCheckTimeout bounds the checks with the brokers before a topic is created.
 	topicCheckTimeout = 2 * time.Second
+	// busyBrokerTimeout bounds the last check, for which no client waits.
+	busyBrokerTimeout = time.Minute
 	// leaderlessFor is how long a new topic may have no leaders before the brokers are checked again.
 	leaderlessFor = 3 * time.Second
 	// maxLeaderlessToWait is how many partitions brokers can create quickly. Above it, CreateTopics does not wait.
@@ -51,50 +54,61 @@ func (rq *Requests) awaitCreated(ctx context.Context, id uint64, spec proxy.Topi
 	wait := leaderlessFor
 	if deadline, ok := ctx.Deadline(); ok {
 		wait = min(wait, time.Until(deadline)/2) // respond before the client times out
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, (wait+time.Until(deadline))/2)
-		defer cancel()
 	}
-
-	outcome := make(chan error, 1)
-	go func() { outcome <- rq.awaitLeadersOrRemove(id, spec, wait) }()
-	for {
-		s, changed := rq.view.Published()
-		if s.Leaderless() > maxLeaderlessToWait {
-			return nil
-		}
-		select {
-		case err := <-outcome:
-			return err
-		case <-changed:
-		case <-ctx.Done():
-			return nil
-		}
-	}
-}
-
-// awaitLeadersOrRemove checks a new topic with the brokers again if it has no leaders after that wait. It outlives the request.
-func (rq *Requests) awaitLeadersOrRemove(id uint64, spec proxy.TopicSpec, wait time.Duration) error {
-	moment, cancel := context.WithTimeout(context.Background(), wait)
+	moment, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
+	verdict := make(chan error, 1)
+	go rq.checkAgain(id, spec, wait, verdict)
+
 	err := rq.awaitTopic(moment, id, func(s *monitor.Published) bool {
 		t := s.Topic(id, spec.Name)
-		return t != nil && t.Leaderless() == 0
+		return t != nil && t.Leaderless() == 0 || s.Leaderless() > maxLeaderlessToWait
 	})
-	switch {
-	case err == nil, moment.Err() == nil:
+	if err == nil || moment.Err() == nil {
 		return err
-	case rq.topics == nil:
+	}
+
+	var late <-chan time.Time
+	if deadline, ok := ctx.Deadline(); ok {
+		late = time.After(time.Until(deadline) / 2)
+	}
+	select {
+	case err := <-verdict:
+		return err
+	case <-late:
 		return nil
 	}
-	return rq.removeIfRefused(id, spec)
 }
 
-// removeIfRefused deletes a new topic if a broker rejects it, even if the client was already told that it was created.
-func (rq *Requests) removeIfRefused(id uint64, spec proxy.TopicSpec) error {
+// checkAgain validates a new topic with the brokers again if it has no leaders after the wait, and sends the result for the client.
+// It outlives the request, because a partition seems to have a leader until that leader announces that its broker lacks it.
+func (rq *Requests) checkAgain(id uint64, spec proxy.TopicSpec, wait time.Duration, verdict chan<- error) {
+	if rq.topics == nil || !watch.Pause(rq.ctx, wait) {
+		verdict <- nil
+		return
+	}
+
 	ask, cancel := context.WithTimeout(rq.ctx, topicCheckTimeout)
 	defer cancel()
-	why := rq.topics.Obstacle(ask, spec)
+	err := rq.removeIfRefused(ask, id, spec)
+	verdict <- err
+	if err != nil || ask.Err() == nil {
+		return
+	}
+
+	// A broker that was too busy to respond has not accepted the topic.
+	ask, cancel = context.WithTimeout(rq.ctx, busyBrokerTimeout)
+	defer cancel()
+	_ = rq.removeIfRefused(ask, id, spec)
+}
+
+// removeIfRefused deletes a new topic that lacks leaders if a broker rejects it, even if the client was told that it was created.
+func (rq *Requests) removeIfRefused(ctx context.Context, id uint64, spec proxy.TopicSpec) error {
+	published, _ := rq.view.Published()
+	if t := published.Topic(id, spec.Name); t == nil || t.Leaderless() == 0 {
+		return nil
+	}
+	why := rq.topics.Obstacle(ctx, spec)
 	if why == nil {
 		return nil
 	}
@@ -125,6 +139,5 @@ func (rq *Requests) removeUnwritten(id uint64, name string) error {
 	}
 	ctx, cancel := context.WithTimeout(rq.ctx, submitTimeout)
 	defer cancel()
-	_, err := rq.Submit(ctx, fsm.CatalogGroup, fsm.KindDeleteTopic, rq.deletionOf(id))
-	return err
+	return rq.submitDeletion(ctx, id)
 }

@@ -109,7 +109,7 @@ func (rq *Requests) CreateTopic(ctx context.Context, spec proxy.TopicSpec) error
 // DeleteTopic implements proxy.Cluster.
 func (rq *Requests) DeleteTopic(ctx context.Context, topic *proxy.Topic) error {
 	id, name := topic.ID, topic.Name
-	if _, err := rq.Submit(ctx, fsm.CatalogGroup, fsm.KindDeleteTopic, rq.deletionOf(id)); err != nil {
+	if err := rq.submitDeletion(ctx, id); err != nil {
 		return err
 	}
 	for {
@@ -128,10 +128,22 @@ func (rq *Requests) DeleteTopic(ctx context.Context, topic *proxy.Topic) error {
 	}
 }
 
-// deletionOf returns the command that deletes a topic.
-func (rq *Requests) deletionOf(id uint64) fsm.DeleteTopic {
+// maxGroupVisits bounds the work of the deletions that this node proposes at once. Each deletion visits every consumer group, and
+// the catalog applies no commit of offsets meanwhile.
+const maxGroupVisits = 200_000
+
+// submitDeletion proposes the command that deletes a topic.
+func (rq *Requests) submitDeletion(ctx context.Context, id uint64) error {
+	var visits int64
+	rq.node.Catalog().Read(func(g *fsm.Group) { visits = min(int64(len(g.Catalog.Consumers.Groups)), maxGroupVisits) })
+	if err := rq.groupVisits.Acquire(ctx, visits); err != nil {
+		return proxy.Errorf(kerr.RequestTimedOut, "the topic was not deleted, because other deletions took too long: try again")
+	}
+	defer rq.groupVisits.Release(visits)
+
 	published, _ := rq.view.Published()
-	return fsm.DeleteTopic{Topic: id, Term: published.HighestTerm()}
+	_, err := rq.Submit(ctx, fsm.CatalogGroup, fsm.KindDeleteTopic, fsm.DeleteTopic{Topic: id, Term: published.HighestTerm()})
+	return err
 }
 
 // topicID returns the id of the topic with that name in the catalog, 0 if there is none.

@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"time"
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/foreigntopics"
+	"lockstep/internal/sys/watch"
 )
 
 // ForeignBroker has topics from before Lockstep.
@@ -27,9 +29,24 @@ type ForeignBroker struct {
 
 	obstacles map[string]*foreigntopics.Obstacle // by name of the new topic
 	later     map[string]*foreigntopics.Obstacle // from the second call on
+	busyUntil time.Time                          // it validates no topic before then
 }
 
-func (b *ForeignBroker) Judge(_ context.Context, name string, _ int32, _ map[string]string) (*foreigntopics.Obstacle, error) {
+// StayBusy delays the validations of new topics for that long.
+func (b *ForeignBroker) StayBusy(d time.Duration) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.busyUntil = time.Now().Add(d)
+}
+
+func (b *ForeignBroker) Judge(ctx context.Context, name string, _ int32, _ map[string]string) (*foreigntopics.Obstacle, error) {
+	b.mu.Lock()
+	busyFor := time.Until(b.busyUntil)
+	b.mu.Unlock()
+	if busyFor > 0 && !watch.Pause(ctx, busyFor) {
+		return nil, ctx.Err()
+	}
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	o := b.obstacles[name]
