@@ -18,6 +18,9 @@ import (
 // whole request above 10,000, and one topic must not be refused because of others.
 const maxChangeRecords = 2000
 
+// partitionWeight keeps a request below 1,000 new partitions. A broker with ZooKeeper responds only after it has opened their logs.
+const partitionWeight = 2
+
 // maxSharedValue is the longest config value that shares a request. Kafka closes the connection if a string exceeds 32,767 bytes,
 // and a change is never sent twice, so the other topics of the request would fail too.
 const maxSharedValue = 256
@@ -42,7 +45,7 @@ type topicChange struct {
 }
 
 func (c topicChange) traits() coalesce.Traits {
-	weight := 1 + max(int(c.partitions), 0) + len(c.config)
+	weight := 1 + partitionWeight*max(int(c.partitions), 0) + len(c.config)
 	for name, value := range c.config {
 		if len(name) > maxSharedValue || value != nil && len(*value) > maxSharedValue {
 			weight = maxChangeRecords

@@ -24,8 +24,8 @@ var errNotLoaded = writeFailed("the broker did not load the segment files of a n
 // With sealed files, the call can be repeated after any error or crash, even if the topic exists by then, and may replace that
 // topic. If the files cannot be loaded, it still returns a topic, in which each partition is either empty or completely loaded.
 func (a *Area) CreateTopic(ctx context.Context, key Key, partitions int32, config map[string]string) (broker.TopicInfo, error) {
-	if a.cfg.Enabled && !a.orphansScanned.Load() {
-		if err := a.registerOrphans(ctx); err != nil {
+	if a.cfg.Enabled {
+		if err := a.registerOrphansOnce(ctx); err != nil {
 			return broker.TopicInfo{}, err
 		}
 	}

@@ -21,7 +21,26 @@ func (a *Area) registerOrphans(ctx context.Context) error {
 		return err
 	}
 	defer unlock()
+	return a.registerOrphansLocked(ctx)
+}
 
+// registerOrphansOnce is registerOrphans, unless that has succeeded before. Thousands of new topics may wait for the first scan.
+func (a *Area) registerOrphansOnce(ctx context.Context) error {
+	if a.orphansScanned.Load() {
+		return nil
+	}
+	unlock, err := a.lock(ctx, orphansLock)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if a.orphansScanned.Load() {
+		return nil
+	}
+	return a.registerOrphansLocked(ctx)
+}
+
+func (a *Area) registerOrphansLocked(ctx context.Context) (err error) {
 	var reported []broker.LogDir
 	if len(a.cfg.LogDirs) == 0 {
 		if _, err = a.checkRelease(ctx); err == nil {

@@ -1,10 +1,13 @@
 package topics
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
@@ -45,6 +48,53 @@ func TestDeletedTopicsAreForgotten(t *testing.T) {
 	k.Remove(k.trustedReader(), &fsm.Close{Topic: 1, Name: "t1"}, func() {})
 	k.CreateCatalogTopics(catalogWith(2, 3))
 	expectOne("when the logs are read again")
+}
+
+// stalledBroker is down until up is closed, and counts who waits for it.
+type stalledBroker struct {
+	*memoryBroker
+	up      chan struct{}
+	waiting atomic.Int32
+}
+
+func (b *stalledBroker) WaitUp(context.Context) error {
+	b.waiting.Add(1)
+	<-b.up
+	return nil
+}
+
+func TestCatalogTopicsAreCreatedTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k, memory, _ := newKeeper(t)
+		b := &stalledBroker{memoryBroker: memory, up: make(chan struct{})}
+		k.broker = b
+
+		k.CreateCatalogTopics(catalogWith(1, 2, 3))
+		synctest.Wait()
+		if n := b.waiting.Load(); n != 3 {
+			t.Errorf("%d of 3 topics wait for the broker", n)
+		}
+		close(b.up)
+	})
+}
+
+func TestTheCatalogBeginsEachDeletionOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k, memory, _ := newKeeper(t)
+		k.CreateCatalogTopics(catalogWith(1))
+		k.Wait()
+		b := &stalledBroker{memoryBroker: memory, up: make(chan struct{})}
+		k.broker = b
+
+		for range 5 {
+			k.RemoveDeleted(k.trustedReader(), func(uint64) bool { return true })
+		}
+		synctest.Wait()
+		if n := k.names["t1"].users.Load(); n != 1 {
+			t.Errorf("%d goroutines delete one topic", n)
+		}
+		close(b.up)
+	})
 }
 
 // The table has thousands of deleted topics. It is taken away here, so that nothing can walk it.
