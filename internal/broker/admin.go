@@ -65,9 +65,8 @@ func NewAdmin(cfg Config) *Admin {
 		producers: newShared(a.logs.caller, producerPartitionsPerRequest, requestProducers),
 		logDirs:   newShared(a.logs.caller, partitionsPerRequest, requestLogDirs),
 	}
-	a.changes = newSharedChanges(changes, maxChangeRecords, requestChanges)
-	a.recordDeletions = newShared(recordDeletions, deletionsPerRequest, requestRecordDeletions)
-	a.recordDeletions.queue.Finish = true // see DeleteTopic
+	a.changes = newSharedChanges(changes, reuseIfAlive, maxChangeRecords, requestChanges)
+	a.recordDeletions = newSharedChanges(recordDeletions, reuseAndRepeat, deletionsPerRequest, requestRecordDeletions)
 
 	a.offeredAPIs.Send = func(ctx context.Context, _ []struct{}) (*kmsg.ApiVersionsResponse, error) { return a.Offered(ctx) }
 	a.configNames.Send = func(ctx context.Context, _ []struct{}) (struct{}, error) { return struct{}{}, a.LearnConfigNames(ctx) }

@@ -22,6 +22,16 @@ const (
 	reuseNever
 )
 
+// sending says how a request is sent.
+type sending struct {
+	reuse connectionReuse
+	asked time.Time // when its timeout began
+	// withdrawn, unless it is nil, is called when the connection is ready. If it reports true, the request fails with errWithdrawn.
+	withdrawn func() bool
+}
+
+var errWithdrawn = errors.New("the request is no longer wanted")
+
 // caller sends one request at a time over a connection that it keeps. It implements
 // kmsg.Requestor for requests that the broker may execute twice: if a kept connection turns
 // out to be dead, caller repeats the request. Safe for use by many goroutines.
@@ -43,7 +53,7 @@ func newCaller(cfg *Config) *caller {
 
 // Request implements kmsg.Requestor.
 func (c *caller) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	return c.call(ctx, reuseAndRepeat, time.Now(), req)
+	return c.call(ctx, sending{reuse: reuseAndRepeat, asked: time.Now()}, req)
 }
 
 // once is a caller for requests that the broker must not execute twice. It uses a new
@@ -52,10 +62,10 @@ type once struct{ *caller }
 
 // Request implements kmsg.Requestor.
 func (o once) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	return o.call(ctx, reuseNever, time.Now(), req)
+	return o.call(ctx, sending{reuse: reuseNever, asked: time.Now()}, req)
 }
 
-func (c *caller) call(ctx context.Context, reuse connectionReuse, asked time.Time, req kmsg.Request) (kmsg.Response, error) {
+func (c *caller) call(ctx context.Context, how sending, req kmsg.Request) (kmsg.Response, error) {
 	ctx, cancelCause := context.WithCancelCause(ctx)
 	defer cancelCause(nil)
 	defer context.AfterFunc(c.ctx, func() { cancelCause(ErrClosed) })()
@@ -68,18 +78,18 @@ func (c *caller) call(ctx context.Context, reuse connectionReuse, asked time.Tim
 	}
 	defer func() { <-c.sem }()
 
-	ctx, cancel := context.WithDeadline(ctx, c.deadline(asked))
+	ctx, cancel := context.WithDeadline(ctx, c.deadline(how.asked))
 	defer cancel()
 	if c.ctx.Err() != nil {
 		return nil, ErrClosed
 	}
-	if c.conn != nil && !c.mayReuse(ctx, reuse) {
+	if c.conn != nil && !c.mayReuse(ctx, how.reuse) {
 		c.drop()
 	}
-	mayRepeat := c.conn != nil && reuse == reuseAndRepeat
-	resp, err := c.try(ctx, req)
+	mayRepeat := c.conn != nil && how.reuse == reuseAndRepeat
+	resp, err := c.try(ctx, how, req)
 	if err != nil && mayRepeat && c.conn == nil && ctx.Err() == nil {
-		resp, err = c.try(ctx, req)
+		resp, err = c.try(ctx, how, req)
 	}
 	return resp, err
 }
@@ -111,13 +121,16 @@ func (c *caller) deadline(asked time.Time) time.Time {
 
 // try sends a request in the highest version that the broker has. If the connection fails, c.conn is nil afterwards. The token
 // of c.sem is held.
-func (c *caller) try(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+func (c *caller) try(ctx context.Context, how sending, req kmsg.Request) (kmsg.Response, error) {
 	if c.conn == nil {
 		conn, err := dial(ctx, c.cfg)
 		if err != nil {
 			return nil, err
 		}
 		c.conn = conn
+	}
+	if how.withdrawn != nil && how.withdrawn() {
+		return nil, errWithdrawn
 	}
 	version, err := c.conn.versions.pick(kmsg.Key(req.Key()))
 	if err != nil {
