@@ -165,9 +165,9 @@ func (e *Enforcer) run(ctx context.Context) {
 			}
 			timer.Reset(wait)
 		}
-		due = false
 		select {
 		case <-changed:
+			due = watch.Closed(brokerChanged) // both may be ready, and the next round watches a new channel
 		case <-brokerChanged:
 			due = true
 		case <-timer.C:

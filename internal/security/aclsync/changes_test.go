@@ -3,6 +3,7 @@ package aclsync
 import (
 	"fmt"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -206,4 +207,21 @@ func TestARefusedDenyHoldsWhileItIsTriedAgain(t *testing.T) {
 			t.Error("the DENY denies nothing")
 		}
 	})
+}
+
+// The catalog and the broker both change while the Enforcer is busy. It may notice either first, so the test is repeated.
+func TestABrokerThatPausedDuringAChangeIsComparedAtOnce(t *testing.T) {
+	for range 20 {
+		withComparedBroker(t, func(t *testing.T, w *accessWorld) {
+			w.broker.onChange = sync.OnceFunc(func() {
+				w.broker.setUp(false)
+				w.broker.setUp(true)
+				w.catalog.version.Set(w.catalog.version.Get() + 1) // no rule has changed
+			})
+			w.hasAtOnce("created", w.create(readACL("a")...), "a", "old")
+			if w.access.HostRules(t.Context()) == nil {
+				t.Error("no client is authorized until the next periodic comparison")
+			}
+		})
+	}
 }

@@ -32,6 +32,7 @@ type accessBroker struct {
 	listings int                       // of ACLs, quotas and users
 	lagging  bool                      // it lists no ACLs, as if it had not applied them yet
 	did      watch.Index               // counts log
+	onChange func()                    // called before each change, without mu
 }
 
 func newAccessBroker() *accessBroker {
@@ -110,6 +111,10 @@ func (b *accessBroker) ACLs(context.Context) ([]kafkawire.ACL, error) {
 }
 
 func (b *accessBroker) change(what string, f func()) error {
+	if b.onChange != nil {
+		b.onChange()
+	}
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.failures > 0 {
