@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -32,8 +33,9 @@ type Admin struct {
 	connections     []*caller
 
 	// Topics that wait for these facts about the broker share one request.
-	offeredAPIs coalesce.Queue[struct{}, *kmsg.ApiVersionsResponse]
-	configNames coalesce.Queue[struct{}, struct{}]
+	offeredAPIs   coalesce.Queue[struct{}, *kmsg.ApiVersionsResponse]
+	configNames   coalesce.Queue[struct{}, struct{}]
+	topicDefaults coalesce.Queue[struct{}, map[string]string]
 
 	keptOffsets    keptOffsets
 	coordinatorLog coordinatorLog
@@ -70,7 +72,8 @@ func NewAdmin(cfg Config) *Admin {
 
 	a.offeredAPIs.Send = func(ctx context.Context, _ []struct{}) (*kmsg.ApiVersionsResponse, error) { return a.Offered(ctx) }
 	a.configNames.Send = func(ctx context.Context, _ []struct{}) (struct{}, error) { return struct{}{}, a.LearnConfigNames(ctx) }
-	a.caller.queues = append(a.caller.queues, &a.offeredAPIs, &a.configNames)
+	a.topicDefaults.Send = func(ctx context.Context, _ []struct{}) (map[string]string, error) { return a.readTopicDefaults(ctx) }
+	a.caller.queues = append(a.caller.queues, &a.offeredAPIs, &a.configNames, &a.topicDefaults)
 	return a
 }
 
@@ -84,11 +87,11 @@ func (a *Admin) Close() error {
 
 // ApiVersions asks the broker for its API versions over a new connection.
 func (a *Admin) ApiVersions(ctx context.Context) ([]kmsg.ApiVersionsResponseApiKey, error) {
-	resp, err := a.Offered(ctx)
+	resp, err := a.offeredAPIs.Do(ctx, struct{}{}, coalesce.Traits{})
 	if err != nil {
 		return nil, err
 	}
-	return resp.ApiKeys, nil
+	return slices.Clone(resp.ApiKeys), nil
 }
 
 // Describe returns which Kafka release the broker resembles, or "unknown". It is a

@@ -295,3 +295,26 @@ func TestTheBrokerAsAWholeDoesNotWaitForTopics(t *testing.T) {
 		topics.Wait()
 	})
 }
+
+// Each topic that is copied as segment files asks for the broker's release and its defaults.
+func TestTopicsShareTheirQuestionsAboutTheBroker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, _ := meteredBroker(t)
+		ctx := t.Context()
+		var topics sync.WaitGroup
+		for range 300 {
+			topics.Go(func() {
+				if err := errors.Join(second(a.ApiVersions(ctx)), second(a.TopicDefaults(ctx))); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		synctest.Wait()
+
+		began := time.Now()
+		if _, err := a.Authorizer(ctx); err != nil || time.Since(began) > time.Second {
+			t.Errorf("asking for the authorizer took %s: %v", time.Since(began), err)
+		}
+		topics.Wait()
+	})
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/kafkaconfig/groupconfig"
 	"lockstep/internal/kafkaconfig/synonyms"
+	"lockstep/internal/sys/coalesce"
 )
 
 // usualRequestBytes is the default of Kafka, and of Redpanda, which does not describe it.
@@ -21,6 +23,11 @@ const usualRequestBytes = "104857600"
 // TopicDefaults returns the broker's default topic configs, by topic config name. Extra keys (package synonyms) say where the
 // timestamp limits and the retention come from.
 func (a *Admin) TopicDefaults(ctx context.Context) (map[string]string, error) {
+	defaults, err := a.topicDefaults.Do(ctx, struct{}{}, coalesce.Traits{})
+	return maps.Clone(defaults), err
+}
+
+func (a *Admin) readTopicDefaults(ctx context.Context) (map[string]string, error) {
 	var unset []string
 	config, isKafka, truthful, err := a.judgeSettings(ctx, func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
 		if name := strings.TrimPrefix(c.Name, "log."); c.Source == kmsg.ConfigSourceDefaultConfig && slices.Contains(synonyms.TimestampLimits, name) {

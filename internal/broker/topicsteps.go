@@ -5,8 +5,6 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"lockstep/internal/sys/coalesce"
 )
 
 // Kafka opens new logs one after the other, and every later change of a topic waits for them. So a
@@ -25,11 +23,11 @@ func (a *Admin) firstStep(ctx context.Context, total int32) (int32, error) {
 	if total <= stepOf(total) {
 		return total, nil
 	}
-	offered, err := a.offeredAPIs.Do(ctx, struct{}{}, coalesce.Traits{})
+	offered, err := a.ApiVersions(ctx)
 	if err != nil {
 		return total, err
 	}
-	if slices.ContainsFunc(offered.ApiKeys, func(api kmsg.ApiVersionsResponseApiKey) bool { return api.ApiKey == int16(kmsg.CreatePartitions) }) {
+	if slices.ContainsFunc(offered, func(api kmsg.ApiVersionsResponseApiKey) bool { return api.ApiKey == int16(kmsg.CreatePartitions) }) {
 		return stepOf(total), nil
 	}
 	return total, nil
