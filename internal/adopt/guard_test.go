@@ -2,6 +2,7 @@ package adopt_test
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -12,6 +13,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/replica/foreigntopics"
+	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
 )
@@ -107,5 +109,36 @@ func TestRefusedTopicIsDeletedAlthoughItSeemedToHaveLeaders(t *testing.T) {
 		r.RefusePartitions(0, 1, 2)
 		r.Sees(via, "no leaders", func(s *monitor.Published) bool { return s.Leaderless() == 3 })
 		r.Holds(via, fsm.CatalogGroup, "the deletion", func(g *fsm.Group) bool { return g.Catalog.WasDeleted(1) })
+	})
+}
+
+// The node that created a topic does not see its records if the topic's Raft group is placed on other nodes.
+func TestRefusedTopicWithRecordsOnOtherNodesStays(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		held := map[int32]*clustertest.ForeignBroker{1: {}, 2: {}, 3: {}}
+		r := clustertest.Running(t, func(c *clustertest.Config) {
+			c.Auto.Foreign = held[c.Self]
+			c.Auto.ReplicationFactor = 1
+		})
+		via, holder := r.Members[1], r.Members[2]
+		for group := uint32(1); group < clustertest.Groups; group++ {
+			r.Until("a placement", func() bool { return via.Cluster.PlaceGroup(r.Ctx(), group, []int32{holder.ID}, 0) == nil })
+			r.Until("the move", func() bool { return slices.Equal(holder.Node.Group(group).Voters(), []int32{holder.ID}) })
+		}
+		r.Until("node 1 to leave the groups", func() bool { return via.Cluster.Away(via.Node.Group(clustertest.Groups - 1)) })
+
+		held[3].RefuseLater("late", policyViolation)
+		topic := r.Create(via, "late", 1)
+		r.Sees(holder, "its partition", func(s *monitor.Published) bool { return clustertest.Leads(s, "late", 0) == holder.ID })
+		if result := r.Produce(holder, topic, 0, clustertest.Batch(-1, 0, "v")); result.Code != 0 {
+			t.Fatalf("produce: %+v", result)
+		}
+
+		r.RefusePartitions(0)
+		watch.Pause(t.Context(), 20*time.Second)
+		if via.Node.TopicNamed("late") == nil {
+			t.Error("a topic with an acknowledged record was deleted")
+		}
 	})
 }

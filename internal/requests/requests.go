@@ -68,6 +68,7 @@ type Applier interface {
 type View interface {
 	// Published returns the view that clients see, and a channel that is closed at the next one.
 	Published() (*monitor.Published, <-chan struct{})
+	Announcements() map[int32]*monitor.Announcement
 	GroupOf(topic uint64, partition int32) *raftnode.Group
 	LeadershipConfirmed() bool
 	MayPromise(g *raftnode.Group) bool

@@ -122,6 +122,41 @@ func (rq *Requests) removeIfRefused(ctx context.Context, id uint64, spec proxy.T
 
 // removeUnwritten deletes a new topic that no client can have written to.
 func (rq *Requests) removeUnwritten(id uint64, name string) error {
+	if err := rq.catchUpWithLeaders(id, name); err != nil {
+		return err
+	}
+
+	ctx, cancel := context.WithTimeout(rq.ctx, submitTimeout)
+	defer cancel()
+	return rq.submitDeletion(ctx, id, func() error { return rq.mayHaveRecords(id, name) })
+}
+
+// catchUpWithLeaders waits until this node has applied what the leaders of a topic's Raft groups have announced. The topic may
+// have been served for a while, and a node that lags behind a group, or does not hold it, would not see those records.
+func (rq *Requests) catchUpWithLeaders(id uint64, name string) error {
+	published, _ := rq.view.Published()
+	if err := published.MayHaveRecords(id, name); err != nil {
+		return err
+	}
+
+	ctx, cancel := context.WithTimeout(rq.ctx, topicCheckTimeout)
+	defer cancel()
+	announced := rq.view.Announcements()
+	for n := range published.Topic(id, name).Partitions {
+		g := rq.view.GroupOf(id, int32(n))
+		if g == nil || announced[published.Leaders[g.ID]] == nil {
+			return errors.New("its leaders are not known")
+		}
+		report := &announced[published.Leaders[g.ID]].Groups[g.ID]
+		if _, err := g.Log().Applied().Wait(ctx, report.AppliedIndex); err != nil {
+			return errors.New("other nodes may have records of it")
+		}
+	}
+	return nil
+}
+
+// mayHaveRecords returns nil if no node serves a topic, and this node's state machines have no record of it.
+func (rq *Requests) mayHaveRecords(id uint64, name string) error {
 	published, _ := rq.view.Published()
 	if err := published.MayHaveRecords(id, name); err != nil {
 		return err
@@ -137,7 +172,5 @@ func (rq *Requests) removeUnwritten(id uint64, name string) error {
 			return errors.New("it has records")
 		}
 	}
-	ctx, cancel := context.WithTimeout(rq.ctx, submitTimeout)
-	defer cancel()
-	return rq.submitDeletion(ctx, id)
+	return nil
 }

@@ -109,7 +109,7 @@ func (rq *Requests) CreateTopic(ctx context.Context, spec proxy.TopicSpec) error
 // DeleteTopic implements proxy.Cluster.
 func (rq *Requests) DeleteTopic(ctx context.Context, topic *proxy.Topic) error {
 	id, name := topic.ID, topic.Name
-	if err := rq.submitDeletion(ctx, id); err != nil {
+	if err := rq.submitDeletion(ctx, id, func() error { return nil }); err != nil {
 		return err
 	}
 	for {
@@ -132,8 +132,9 @@ func (rq *Requests) DeleteTopic(ctx context.Context, topic *proxy.Topic) error {
 // the catalog applies no commit of offsets meanwhile.
 const maxGroupVisits = 200_000
 
-// submitDeletion proposes the command that deletes a topic.
-func (rq *Requests) submitDeletion(ctx context.Context, id uint64) error {
+// submitDeletion proposes the command that deletes a topic, unless objection fails. It calls objection after it has waited for
+// other deletions, so that the answer is still true.
+func (rq *Requests) submitDeletion(ctx context.Context, id uint64, objection func() error) error {
 	var visits int64
 	rq.node.Catalog().Read(func(g *fsm.Group) { visits = min(int64(len(g.Catalog.Consumers.Groups)), maxGroupVisits) })
 	if err := rq.groupVisits.Acquire(ctx, visits); err != nil {
@@ -141,6 +142,9 @@ func (rq *Requests) submitDeletion(ctx context.Context, id uint64) error {
 	}
 	defer rq.groupVisits.Release(visits)
 
+	if err := objection(); err != nil {
+		return err
+	}
 	published, _ := rq.view.Published()
 	_, err := rq.Submit(ctx, fsm.CatalogGroup, fsm.KindDeleteTopic, fsm.DeleteTopic{Topic: id, Term: published.HighestTerm()})
 	return err
