@@ -16,6 +16,8 @@ import (
 const (
 	// topicWorkers is how many topics are opened, configured or closed at once. Their commands share Raft entries.
 	topicWorkers = 1000
+	// maxRoundBytes ends a round early, because the voters get all its changes in one call.
+	maxRoundBytes = 2 << 20
 	// reportWaitAfter is how long a change may wait for its confirmations before the leader reports it.
 	reportWaitAfter = 5 * time.Second
 )
@@ -66,14 +68,28 @@ func (w *topicWork) claim(pending []*fsm.CatalogTopic) (claimed []*fsm.CatalogTo
 	}
 	slices.SortStableFunc(queue, func(a, b *pendingChange) int { return a.claimedAt.Compare(b.claimedAt) })
 
+	bytes := 0
 	for _, change := range queue {
-		if _, busy := w.claimed[change.topic.ID]; !busy && len(w.claimed) < topicWorkers {
+		if len(w.claimed) >= topicWorkers || bytes >= maxRoundBytes {
+			break
+		}
+		if _, busy := w.claimed[change.topic.ID]; !busy {
 			claimed = append(claimed, change.topic)
 			w.claimed[change.topic.ID] = struct{}{}
 			change.claimedAt = time.Now()
+			bytes += changeBytes(change.topic)
 		}
 	}
 	return claimed
+}
+
+// changeBytes estimates the parts of a topicChange that can be large.
+func changeBytes(t *fsm.CatalogTopic) int {
+	bytes := len("10,") * len(t.Groups)
+	for name, value := range t.Config {
+		bytes += len(name) + len(value)
+	}
+	return bytes
 }
 
 func (w *topicWork) release(id uint64) {
