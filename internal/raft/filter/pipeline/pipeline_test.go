@@ -252,6 +252,30 @@ func TestCommitIndexIsToldOnce(t *testing.T) {
 	})
 }
 
+func TestSendCommitReachesOnlyTheFollowersOfItsTerm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, all := followers(t, 1)
+		f := all[0]
+		write(l, all, 2)
+		f.got()
+
+		// The node has been deposed, and a later leader has committed another entry at this index.
+		l.SendCommit(term+1, 2)
+		if got := f.got(); len(got) != 0 {
+			t.Errorf("the commit index of a later term was sent: %+v", got)
+		}
+
+		l.SendCommit(term, 2)
+		if got := f.got(); len(got) != 1 || got[0].LeaderCommitIndex != 2 {
+			t.Errorf("the commit index is missing: %+v", got)
+		}
+		l.SendCommit(term, 2)
+		if len(f.got()) != 0 {
+			t.Error("it is sent again")
+		}
+	})
+}
+
 func TestRefusalEndsThePipeline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, all := followers(t, 1)
