@@ -20,8 +20,8 @@ func TestLargeRequestsShareALimit(t *testing.T) {
 		// start returns how many items of a new request run while none ends.
 		start := func() int {
 			before := started.Load()
-			conn := &client.Conn{Guard: func(_ string, fn func()) { fn() }, SharedItems: shared}
-			r := &client.Request{Conn: conn}
+			conn := &client.Conn{Guard: func(_ string, fn func()) { fn() }}
+			r := &client.Request{Conn: conn, SharedItems: shared}
 			requests.Go(func() {
 				r.Each(items, func(int) {
 					started.Add(1)

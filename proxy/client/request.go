@@ -33,7 +33,6 @@ type Conn struct {
 	Transactions proxy.Transactions
 	Settings     *topicsettings.Effective
 	Broker       *upstream.Conn
-	SharedItems  ItemSlots
 
 	BrokerTimeout time.Duration // for a response of the broker
 	ProbeTimeout  time.Duration // for an authorization probe, if no other response of the broker is pending
@@ -77,6 +76,8 @@ type Request struct {
 	// MustMove says that the client has stayed at another node's floating address. This node then neither leads nor
 	// coordinates for it, so that it comes to this node's own.
 	MustMove bool
+
+	SharedItems ItemSlots // see Each
 
 	// Finish gives the client its response. Only the first call counts.
 	Finish func(resp kmsg.Response, mem *memory.Hold)

@@ -70,7 +70,7 @@ func newConn(s *Server, raw net.Conn, l Listener) *conn {
 	}
 	c.setUpReading(l)
 	c.Conn = client.Conn{
-		Listener: l.Name, Remote: remote, Host: host, Cluster: s.cluster, Settings: &s.settings, SharedItems: s.items,
+		Listener: l.Name, Remote: remote, Host: host, Cluster: s.cluster, Settings: &s.settings,
 		BrokerTimeout: limits.UpstreamTimeout, ProbeTimeout: limits.ProbeTimeout,
 		BrokerVersion: s.brokerVersion, Warn: s.notices.warn, Guard: c.guard, Stop: c.stop,
 		Transactions: s.cfg.Transactions, Origin: transactionapi.NewOrigin(s.cfg.Transactions),

@@ -3,11 +3,12 @@ package server
 import (
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
+	"lockstep/proxy/client"
 	"lockstep/proxy/fetchsession"
 	"lockstep/proxy/shareapi"
 )
 
-// clientSlots tracks what clients hold between requests, and may run out of.
+// clientSlots tracks what clients hold, and may run out of.
 type clientSlots struct {
 	fetchSessions     *fetchsession.Cache
 	shares            *shareapi.API
@@ -15,6 +16,7 @@ type clientSlots struct {
 	refusedConnection watch.Recent // at Limits.MaxConnections
 	forwarded         int          // connections that lead to another node; guarded by Server.mu
 	recent            recentClients
+	items             client.ItemSlots
 }
 
 // LimitsReached names the limits at which this node has refused a client lately, for lockstep status. It does not block.

@@ -64,7 +64,8 @@ func handle[T kmsg.Request](serve func(*request, T) (kmsg.Response, error)) hand
 func (c *conn) newRequest(h kafkawire.RequestHeader, api string, frame, body []byte, s *slot) *request {
 	r := &request{c: c, frame: frame, slot: s}
 	r.Request = client.Request{Conn: &c.Conn, RequestHeader: h, API: api, Body: body, Arrived: c.clientState.lastRead,
-		Authorizes: c.srv.cfg.BrokerAuthorizes(), Java: c.clientState.java, MustMove: c.mustMove(), Finish: r.finish}
+		Authorizes: c.srv.cfg.BrokerAuthorizes(), Java: c.clientState.java, MustMove: c.mustMove(), Finish: r.finish,
+		SharedItems: c.srv.slots.items}
 	return r
 }
 

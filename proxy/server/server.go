@@ -40,7 +40,6 @@ type Server struct {
 	quotas    *quota.Meter
 
 	slots clientSlots
-	items client.ItemSlots
 
 	settings topicsettings.Effective
 	groups   *groupapi.API
@@ -72,7 +71,7 @@ func New(cfg Config, cluster proxy.Cluster, producer proxy.Producer) (*Server, e
 		settings:  topicsettings.Effective{Brokers: cfg.Brokers, NumPartitions: cfg.Topics.NumPartitions, MaxMessageBytes: cfg.Topics.MaxMessageBytes},
 		groups:    groupapi.New(adminapi.CreateTopics),
 		quotas:    quota.NewMeter(),
-		items:     client.NewItemSlots(),
+		slots:     clientSlots{items: client.NewItemSlots()},
 	}
 	s.metrics.traffic = newTraffic(cfg.Listeners)
 	s.slots.fetchSessions = fetchsession.NewCache(cfg.Limits.FetchSessionBytes)
