@@ -168,7 +168,7 @@ func autoCreateIsBounded(t *testing.T, on network) {
 		f.cluster.create = func(proxy.TopicSpec) error { creating.Add(1); <-release; return context.Canceled }
 	})
 	defer close(release)
-	names := make([]string, 30)
+	names := make([]string, maxAutoCreating+20)
 	for i := range names {
 		names[i] = fmt.Sprint("topic-", i)
 	}

@@ -47,6 +47,9 @@ func (s *Session) partitions(n int) []topic {
 // topic returns n partitions of one topic.
 func (s *Session) topic(n int) topic { return s.partitions(n)[0] }
 
+// wholeTopic returns a topic of exactly n partitions, for the operations whose cost depends on all partitions of a topic.
+func (s *Session) wholeTopic(n int) topic { return s.keep([]string{fmt.Sprint("whole", n)}, n)[0] }
+
 // keep returns topics that all rows share. It creates those that are missing, with a record in each partition.
 func (s *Session) keep(names []string, partitions int) []topic {
 	if s.topics == nil {

@@ -84,7 +84,7 @@ func (s *Session) byCoordinator(groups ...string) map[int][]string {
 
 // joining times the first heartbeats of a new group's members. Their assignments depend on the heartbeat interval, and are not awaited.
 func (p groupProtocol) joining(s *Session, n int) Operation {
-	t, clients := s.topic(n), s.clients(n)
+	t, clients := s.wholeTopic(n), s.clients(n)
 	members := numbered("member", n)
 	var group string
 	var coordinator int

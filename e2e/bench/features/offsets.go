@@ -1,6 +1,8 @@
 package features
 
 import (
+	"context"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -43,7 +45,10 @@ func (s *Session) idleGroups(n int) []string {
 
 // awaitCoordinators returns when every coordinator serves. Kafka creates their topic for the first group, and loads its partitions one by one.
 func (s *Session) awaitCoordinators() {
-	s.ask(allOffsetsRequest(numbered("unused", 20)...))
+	s.Await("the coordinators", func(context.Context) error {
+		_, err := send(s.admin, allOffsetsRequest(numbered("unused", 20)...))
+		return err
+	})
 }
 
 func findCoordinator(s *Session, n int) Operation {

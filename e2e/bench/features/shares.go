@@ -104,7 +104,7 @@ func alterShareOffsetsRequest(group string, t topic, offset int64) kmsg.Request 
 }
 
 func alterShareOffsets(s *Session, n int) Operation {
-	t, group := s.topic(n), freshName()
+	t, group := s.wholeTopic(n), freshName()
 	var offset int64
 	return Operation{Timed: func() {
 		offset = 1 - offset
@@ -113,14 +113,14 @@ func alterShareOffsets(s *Session, n int) Operation {
 }
 
 func describeShareOffsets(s *Session, n int) Operation {
-	t, group := s.topic(n), freshName()
+	t, group := s.wholeTopic(n), freshName()
 	s.ask(alterShareOffsetsRequest(group, t, 1))
 	req := &kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: group}}}
 	return s.repeating(s.ask, req, "Partitions", n)
 }
 
 func deleteShareOffsets(s *Session, n int) Operation {
-	t, group := s.topic(n), freshName()
+	t, group := s.wholeTopic(n), freshName()
 	req := &kmsg.DeleteShareGroupOffsetsRequest{GroupID: group, Topics: []kmsg.DeleteShareGroupOffsetsRequestTopic{{Topic: t.name}}}
 	return Operation{
 		Before: func() { s.ask(alterShareOffsetsRequest(group, t, 1)) },

@@ -138,7 +138,9 @@ func TestNothingOvertakesAnAbandonedBatchThatMustFinish(t *testing.T) {
 			t.Fatal(err)
 		}
 		leave()
-		<-abandoned
+		if err := <-abandoned; !errors.Is(err, context.Canceled) {
+			t.Errorf("a caller that has left got %v", err)
+		}
 
 		awaited := make(chan error, 1)
 		go func() { awaited <- r.AwaitAbandoned(t.Context()) }()
