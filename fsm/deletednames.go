@@ -86,9 +86,8 @@ func (c *Catalog) CollidingTopic(name string) string {
 	if c.FeatureLevel < 1 || !strings.ContainsAny(name, "._") {
 		return found
 	}
-	folded := kafkawire.FoldTopicName(name)
 	for other := range c.names.ids {
-		if len(other) == len(name) && other != name && kafkawire.FoldTopicName(other) == folded && (found == "" || other < found) {
+		if kafkawire.TopicNamesCollide(name, other) && (found == "" || other < found) {
 			found = other
 		}
 	}

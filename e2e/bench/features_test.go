@@ -162,6 +162,8 @@ func (f *featureBench) fill() {
 		f.t.FailNow()
 	}
 
+	f.migratedTopic(ctx, f.lockstep.side, report.WarmingLoad.Partitions) // here, because an adoption transfers leaderships on purpose
+
 	load := report.Load{Partitions: 6, Producers: 1, Record: 100, Window: 100_000, Rate: 200}
 	f.steady = f.producers(ctx, f.newTopic(ctx, f.lockstep.side, load.Partitions), load)
 	f.t.Cleanup(f.steady.close)

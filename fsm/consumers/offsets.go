@@ -265,7 +265,7 @@ func (s *State) DeleteTopic(env Env, topic uint64, partitions int) {
 }
 
 // offsetsIn returns the partitions of a topic in which the group has an offset. It searches the smaller of the two, because one Raft
-// entry may delete a thousand topics. An offset exists only in a partition that the catalog has.
+// entry may delete hundreds of topics. An offset exists only in a partition that the catalog has.
 func (g *Group) offsetsIn(topic uint64, partitions int) (found []partlog.TP) {
 	if len(g.Offsets) < partitions {
 		return partitionsOf(g.Offsets, topic)

@@ -4,7 +4,8 @@ import "sync"
 
 const (
 	// ItemsAtOnce is how many items of a request are worked on at once. They share Raft entries, quorum checks and broker requests.
-	ItemsAtOnce = 1000
+	// They also wake together, and Go gives no goroutine a priority, so on a busy machine more of them would delay Raft's heartbeats.
+	ItemsAtOnce = 256
 	// ownItems is how many of them need no shared slot, so that a request never waits for those of other clients.
 	ownItems = 32
 )

@@ -37,7 +37,7 @@ func TestLargeRequestsShareALimit(t *testing.T) {
 		for range clients {
 			running = append(running, start())
 		}
-		if first, last := running[0], running[clients-1]; first != client.ItemsAtOnce || last == 0 || last > client.ItemsAtOnce/10 {
+		if first, last := running[0], running[clients-1]; first != client.ItemsAtOnce || last == 0 || last > client.ItemsAtOnce/4 {
 			t.Errorf("the requests run %v items at once", running)
 		}
 

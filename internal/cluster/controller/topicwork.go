@@ -15,7 +15,7 @@ import (
 
 const (
 	// topicWorkers is how many topics are opened, configured or closed at once. Their commands share Raft entries.
-	topicWorkers = 1000
+	topicWorkers = 256
 	// maxRoundBytes ends a round early, because the voters get all its changes in one call.
 	maxRoundBytes = 2 << 20
 	// reportWaitAfter is how long a change may wait for its confirmations before the leader reports it.

@@ -174,3 +174,39 @@ func TestOldestDeletedTopicsArePruned(t *testing.T) {
 		}
 	}
 }
+
+// slowCreations completes no creation until release is closed, and counts those that have begun.
+type slowCreations struct {
+	*memoryBroker
+	release chan struct{}
+	begun   atomic.Int32
+}
+
+func (b *slowCreations) CreateTopic(ctx context.Context, name string, partitions int32, config map[string]string) (broker.TopicInfo, error) {
+	b.begun.Add(1)
+	<-b.release
+	return b.memoryBroker.CreateTopic(ctx, name, partitions, config)
+}
+
+func TestTopicsTakeTurnsAtTheBroker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k, memory, _ := newKeeper(t)
+		b := &slowCreations{memoryBroker: memory, release: make(chan struct{})}
+		k.broker = b
+		ids := make([]uint64, changesAtOnce+10)
+		for i := range ids {
+			ids[i] = uint64(i + 1)
+		}
+
+		k.CreateCatalogTopics(catalogWith(ids...))
+		synctest.Wait()
+		if n := b.begun.Load(); n != changesAtOnce {
+			t.Errorf("%d creations are under way", n)
+		}
+		close(b.release)
+		k.Wait()
+		if n := int(b.begun.Load()); n != len(ids) {
+			t.Errorf("%d of %d topics were created", n, len(ids))
+		}
+	})
+}

@@ -99,6 +99,11 @@ func (k *Keeper) delete(r LogReader, name string, id uint64) error {
 		return err
 	}
 	defer o.unlock()
+
+	if err := k.changing.Acquire(r.Context, 1); err != nil {
+		return context.Cause(r.Context)
+	}
+	defer k.changing.Release(1)
 	return k.deleteLocked(r.Context, name, id, r.Suspended)
 }
 

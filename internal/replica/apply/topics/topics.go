@@ -17,6 +17,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/semaphore"
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
@@ -67,6 +68,7 @@ type Keeper struct {
 	segments *staging.Area
 	log      hclog.Logger
 	wg       sync.WaitGroup
+	changing *semaphore.Weighted // see changesAtOnce
 
 	self int32
 
@@ -90,7 +92,8 @@ type Keeper struct {
 
 // Open reads the stored bindings (catalog topic to broker topic id). Work in the background ends with the context.
 func Open(ctx context.Context, cfg Config) (k *Keeper, err error) {
-	k = &Keeper{ctx: ctx, broker: cfg.Broker, segments: cfg.Segments, log: cfg.Logger, self: cfg.Self, bound: storedBindings{notesOf: cfg.Notes},
+	k = &Keeper{ctx: ctx, broker: cfg.Broker, segments: cfg.Segments, log: cfg.Logger, self: cfg.Self, changing: semaphore.NewWeighted(changesAtOnce),
+		bound:    storedBindings{notesOf: cfg.Notes},
 		defaults: brokerDefaults{awaited: cfg.AwaitDefaults},
 		permits:  make(map[uint64]*topicPermits), catalog: newCatalogProgress(), closed: make(map[uint64]bool),
 		want: make(map[uint64]*fsm.Open), names: make(map[string]*nameOwner), compacted: make(map[uint64]*atomic.Bool),
@@ -246,6 +249,10 @@ func (k *Keeper) extend(ctx context.Context, info broker.TopicInfo, want *fsm.Op
 	return nil
 }
 
+// changesAtOnce is how many topics are created or deleted at the same time. They poll the broker at the same moments, so thousands of
+// them would delay Raft's heartbeats on a busy machine. A topic takes its turn after the lock of its name.
+const changesAtOnce = 256
+
 // createGrace is how long a creation continues after its caller has given up. Deleting a topic cancels the lane that creates it,
 // and the broker creates it all the same. Without its id in a binding, nothing would delete it.
 const createGrace = 10 * time.Second
@@ -253,6 +260,11 @@ const createGrace = 10 * time.Second
 // create creates the topic on the broker, then binds it. A crash in between leaves an empty
 // topic, which handleUnbound replaces.
 func (k *Keeper) create(ctx context.Context, id uint64, want *fsm.Open) error {
+	if err := k.changing.Acquire(ctx, 1); err != nil {
+		return context.Cause(ctx)
+	}
+	defer k.changing.Release(1)
+
 	failpoint.Hit(failpoint.TopicCreateBefore)
 	config, defaults, _ := k.configOf(want)
 	if broker.NamesCompact(config) {
