@@ -164,6 +164,12 @@ linters:
             - {pkg: github.com/hashicorp/raft, desc: "repair compares logs with the state machine's hashes and reads no Raft log"}
             - {pkg: lockstep/proxy, desc: "repair serves the applier, not clients"}
             - {pkg: lockstep/internal/replica/apply, desc: "repair sees the applier's lanes through interfaces of its own"}
+        rebuild:
+          list-mode: lax
+          files: ["${base-path}/internal/replica/rebuild/**"]
+          allow: [lockstep/internal/replica/apply/notes, lockstep/internal/replica/apply/store, lockstep/internal/replica/apply/topics]
+          deny:
+            - {pkg: lockstep/internal/replica/apply, desc: "rebuild sees the applier's lanes through repair.Replica"}
         foreigntopics:
           list-mode: lax
           files: ["${base-path}/internal/replica/foreigntopics/**"]

@@ -9,12 +9,12 @@ import (
 
 	"lockstep/internal/adopt/readopt"
 	"lockstep/internal/ops/admin"
-	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/rebuild"
 )
 
 func rebuildCommand() *cobra.Command {
 	var addr string
-	var o apply.RebuildOptions
+	var o rebuild.Options
 	var acceptLoss bool
 	var group uint32
 	var from int32
@@ -75,7 +75,7 @@ in --from, and rebuilds the topics that differ.`,
 	return cmd
 }
 
-func rebuildTopic(ctx context.Context, cmd *cobra.Command, client *admin.Client, addr string, q readopt.Request, o apply.RebuildOptions) error {
+func rebuildTopic(ctx context.Context, cmd *cobra.Command, client *admin.Client, addr string, q readopt.Request, o rebuild.Options) error {
 	result, err := client.Readopt(ctx, addr, q)
 	switch {
 	case err != nil:

@@ -35,7 +35,7 @@ type Live struct {
 	SharePartitions *sharepartition.Manager
 	// Defaults returns the default topic configs, or nil while they are unknown.
 	Defaults func() map[string]string
-	// ReadStretch reads consecutive batches from a node's replica (apply.Applier.Read).
+	// ReadStretch reads consecutive batches from a node's replica (repair.Fetcher.Read).
 	ReadStretch func(ctx context.Context, node int32, tp fsm.TP, from int64) (repair.Stretch, error)
 }
 

@@ -39,10 +39,8 @@ type safeguards struct {
 func (n *Node) newSafeguards() (s *safeguards, err error) {
 	cfg, self, m := n.cfg, n.cfg.Node.ID, n.parts.Monitor
 	s = &safeguards{n: n, live: &backup.Live{Self: self, ClusterID: cfg.Cluster.ID, Node: n.raft, Monitor: m, Requests: n.parts.Requests,
-		Defaults: n.topicDefaults, ReadStretch: n.applier.Read, SharePartitions: n.parts.SharePartitions}}
-	if s.saved, err = n.newSavedRecords(); err != nil {
-		return nil, err
-	}
+		Defaults: n.topicDefaults, ReadStretch: n.readStretch, SharePartitions: n.parts.SharePartitions}}
+	s.saved = n.newSavedRecords()
 	s.live.Serve()
 	n.raft.Handle(transport.MethodBackupNow, peercall.Handler("a request for a backup point", s.nowHere))
 	s.disk = diskspace.New(diskspace.Config{Reserve: cfg.Disk.ReserveOf, DataDirReserve: cfg.Disk.DataDirReserveOf, DataDir: cfg.DataDir, LogDirs: cfg.Broker.LogDirs,

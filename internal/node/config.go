@@ -183,7 +183,7 @@ func (n *Node) partsConfig() parts.Config {
 			GroupSettings:       n.coordinatorSettings,
 			AccessApplied:       n.access.Applied(), EncryptUsers: n.access.Encrypt, Logger: n.log},
 		Controller:      control,
-		SharePartitions: sharepartition.Config{Broker: n.broker.shares, Applier: n.applier, ReadAheadBytes: cfg.ReadAheadBytes(), Linearizable: cfg.Reads == configs.ReadsLinearizable},
+		SharePartitions: sharepartition.Config{Broker: n.broker.shares, Applier: n.replicasForShares(), ReadAheadBytes: cfg.ReadAheadBytes(), Linearizable: cfg.Reads == configs.ReadsLinearizable},
 		Transactions: transactions.Config{Self: self, MaxIDs: cfg.Transactions.MaxIDs, MaxCommandBytes: int(cfg.Raft.MaxEntryBytes),
 			BrokerSettings: func() map[string]string { return n.topics.State().Merged }, Logger: n.log},
 		Adopter: adopt.Config{Self: self, Groups: groups, AutoAdopt: cfg.Topics.Adopt != configs.AdoptAsk,

@@ -7,7 +7,7 @@ func (n *Node) newExchange() *exchange.Exchange {
 	self := n.cfg.Node.ID
 	return exchange.New(exchange.Config{Self: self, DataDir: n.cfg.DataDir, LogDirs: n.cfg.Broker.LogDirs,
 		Cluster: n.parts.Controller, Broker: n.broker, Access: n.access, Health: n.broker.health.State, Foreign: n.parts.Adopter.Foreign,
-		Bound: n.applier.BoundTopics, Defaults: n.topics.State, Forecast: n.refillForecast, Logger: n.log.Named("exchange"),
+		Bound: n.replicas.topics.BoundTopics, Defaults: n.topics.State, Forecast: n.refillForecast, Logger: n.log.Named("exchange"),
 		Changed: n.parts.Monitor.Announce,
 		Drained: func() (bool, <-chan struct{}) {
 			_, changed := n.raft.Catalog().CatalogChanged().Changed()

@@ -28,7 +28,6 @@ import (
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/apply/stale"
 	"lockstep/internal/replica/apply/store"
-	"lockstep/internal/replica/repair"
 	"lockstep/internal/replica/retention"
 	"lockstep/internal/replica/throttle"
 	"lockstep/internal/requests"
@@ -37,7 +36,6 @@ import (
 	"lockstep/internal/security/authgate"
 	"lockstep/internal/segment/staging"
 	"lockstep/proxy/server"
-	"lockstep/transport"
 )
 
 // StopTimeout bounds Drain in a graceful stop.
@@ -46,11 +44,12 @@ const StopTimeout = 15 * time.Second
 // Node is a node with a broker. It owns all components, and wires them together.
 type Node struct {
 	core
-	broker  *localBroker
-	applier *apply.Applier
-	access  *aclsync.Enforcer
-	proxy   *server.Server
-	ports   clientPorts
+	broker   *localBroker
+	applier  *apply.Applier
+	replicas replicas
+	access   *aclsync.Enforcer
+	proxy    *server.Server
+	ports    clientPorts
 
 	retention  *retention.Enforcer
 	safe       *safeguards
@@ -101,7 +100,7 @@ func newNode(c core) (Process, error) {
 	n.broker.network = toBroker
 	n.broker.transactions.enabled = cfg.Transactions.Enabled
 	n.broker.auth.knowsPrincipals = clientsHavePrincipals(cfg)
-	if err := n.initRaft(brokerCheck{n.broker, cfg, func(tp fsm.TP) bool { return n.applier.Diverged(tp) }}); err != nil {
+	if err := n.initRaft(brokerCheck{n.broker, cfg, func(tp fsm.TP) bool { return n.replicas.rebuilder.Diverged(tp) }}); err != nil {
 		return nil, err
 	}
 
@@ -119,15 +118,9 @@ func newNode(c core) (Process, error) {
 // build creates the components that need the broker's clients and Raft.
 func (n *Node) build() (err error) {
 	cfg, log := n.cfg, n.log
-	n.applier = apply.New(apply.Config{Self: cfg.Node.ID, Broker: n.broker, DataDir: cfg.DataDir, Segments: n.segments, Away: n.hostedElsewhere,
-		GroupBytes: cfg.ApplierBytes(), CopySession: n.broker.copySession, Refills: n.throttle.Writes, SpoolLimit: n.spoolLimit,
-		LogDirs: cfg.Broker.LogDirs, TrustAfter: cfg.Broker.TrustAfter, TopicDefaults: true, Transactions: n.broker.transactions.examination(),
-		// The monitor depends on the applier, so it is created later. These callbacks only run once both are open.
-		OthersDurable:  func(group uint32, index uint64) bool { return n.parts.Monitor.OthersDurable(group, index) },
-		AnotherDurable: func(group uint32, index uint64) bool { return n.parts.Monitor.AnotherDurable(group, index) },
-		LagsAsFollower: func(group uint32) bool { return n.parts.Monitor.LagsAsFollower(group) },
-		Awaited:        func(group uint32) bool { return n.raft.Group(group).Awaited() },
-		Logger:         log})
+	if err := n.buildReplicas(); err != nil {
+		return err
+	}
 	n.topics = newTopicDefaults(cfg, n.broker, n.raft, log)
 	if n.access, err = n.newAccess(); err != nil {
 		return err
@@ -135,21 +128,10 @@ func (n *Node) build() (err error) {
 	n.departures.standalone = standalone.NewKeeper(keptNode{n}, n.broker.cfg, log.Named("broker"))
 	ofParts := n.partsConfig()
 	ofParts.SharePartitions.DeadLetters = deadLetterCluster{n}
-	ofParts.Replicas = n.applier
+	ofParts.Replicas = n.replicas.rebuilder
 	n.connectParts(ofParts)
 	n.ports.gate = n.newGate()
 	n.retention = n.newRetention()
-	n.applier.CopyFrom(repair.CopyConfig{Peers: n.parts.Monitor, Broker: copiedBroker{n.broker}, Method: transport.MethodCopyBatches,
-		Reads: n.throttle.Reads, Writes: n.throttle.Writes, Memory: cfg.CopyBytes(), Sizes: n.applier.LogSizes, RebuildPeers: n.rebuildPeers,
-		BytesPerSecond: int64(cfg.Recovery.CopyBytesPerSecond), Room: n.awaitRoom,
-		Alone: func() bool { return len(n.brokerNodes()) == 1 }, Others: n.parts.Monitor.OtherReplicas,
-		KeyFiles: repair.TempDir{Path: cfg.DataDir, Spare: n.dataDirSpare}, Self: cfg.Node.ID, Forget: n.parts.Controller.ForgetLostBatches,
-		Loss: func(tp fsm.TP) (fsm.Loss, bool) { return n.raft.AcceptedLoss(tp) }, Lose: n.loseOffsets})
-	n.applier.ScrubWith(repair.ScrubConfig{Broker: n.broker.scrubReaders, DataDir: cfg.DataDir, Interval: cfg.Recovery.ScrubInterval,
-		BytesPerSecond: int64(cfg.Recovery.ScrubBytesPerSecond), AwaitLost: n.awaitLost})
-	n.raft.Handle(transport.MethodCopyBatches, func(ctx context.Context, _ transport.Hello, payload []byte) ([]byte, error) {
-		return n.applier.HandleCopy(ctx, payload)
-	})
 	if n.safe, err = n.newSafeguards(); err != nil {
 		return err
 	}
@@ -169,7 +151,7 @@ func (n *Node) newProxy() (*server.Server, error) {
 	cfg.Admission.LocalBroker = n.broker.forListings(n.cfg.Broker.AuthorizerHasACLs)
 	cfg.Quotas, cfg.Admission.OutdatedUsers = n.access.Quotas, n.access.OutdatedUsers
 	cfg.Transactions, cfg.Admission.AwaitOpening = n.parts.Transactions, n.parts.Adopter.AwaitTakeOver
-	cfg.Brokers = brokerSettings{n.topics, n.applier, fixedSettings(n.cfg)}
+	cfg.Brokers = brokerSettings{n.topics, n.replicas.topics, fixedSettings(n.cfg)}
 	var err error
 	if cfg.UpstreamTLS, err = UpstreamTLS(n.cfg.Broker, cfg.Upstream); err != nil {
 		return nil, err
@@ -207,8 +189,10 @@ func (n *Node) newAdmin() (*adminPort, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg.Gaps, cfg.CompareKeys, cfg.KeepsDeletedRecords = n.applier.Gaps, n.applier.CompareKeys, n.broker.keepsDeletedRecords
-	cfg.Transactions = n.applier.Transactions
+	cfg.Gaps = n.applier.Replicas().Gaps
+	cfg.CompareKeys = n.replicas.rebuilder.CompareKeys
+	cfg.KeepsDeletedRecords = n.broker.keepsDeletedRecords
+	cfg.Transactions = n.applier.Replicas().Transactions
 	n.departures.exchange = n.newExchange()
 	cfg.Saved = n.safe.saved
 	cfg.Migration = admin.Migration{Exchange: n.departures.exchange, Leaver: &leaver{stage: n.stage, node: n}, BeforeChange: n.ports.writes.BeforeChange}
@@ -271,7 +255,7 @@ func (c brokerCheck) Ahead(ctx context.Context, groups []*fsm.Group, copied bool
 
 // recovery reports the size of this node's Raft logs and the progress of its copies.
 func (n *Node) recovery() monitor.RecoveryReport {
-	return monitor.Report(n.applier, logReport(n.raft), n.throttle.Report())
+	return monitor.Report(n.applier.Metrics(), n.replicas.fetcher.Progress(), n.replicas.rebuilder.Scrub(), logReport(n.raft), n.throttle.Report())
 }
 
 func logReport(raft *raftnode.Node) (l monitor.LogReport) {
@@ -296,7 +280,7 @@ func (n *Node) Open() error {
 	if err := n.broker.Open(); err != nil {
 		return fmt.Errorf("watch the broker: %w", err)
 	}
-	if err := n.openApplier(); err != nil {
+	if err := n.openReplicas(); err != nil {
 		return err
 	}
 	n.certs.Open(n.cfg)
@@ -304,7 +288,7 @@ func (n *Node) Open() error {
 	n.topics.Open()
 	ctx, cancel := context.WithCancel(context.Background())
 	n.background.stopPassing = cancel
-	n.background.passing.Go(func() { passTopicDefaults(ctx, n.topics, n.applier) })
+	n.background.passing.Go(func() { passTopicDefaults(ctx, n.topics, n.replicas.topics) })
 	n.background.passing.Go(func() { n.passLost(ctx) })
 	following, stop := context.WithCancel(ctx)
 	n.background.stopLinger = stop
@@ -312,7 +296,7 @@ func (n *Node) Open() error {
 		n.background.passing.Go(func() {
 			passLeader(following, n.cfg.Node.ID, &g.Leader, func(follows, leads bool) {
 				n.applier.AllowLinger(g.ID, follows)
-				n.applier.AllowPromises(g.ID, leads)
+				n.applier.Promises().AllowPromises(g.ID, leads)
 			})
 		})
 	}
@@ -331,7 +315,7 @@ func (n *Node) Open() error {
 	n.background.passing.Go(func() { n.departures.exchange.Run(ctx) })
 	n.background.passing.Go(func() { n.departures.standalone.Run(ctx) })
 	n.background.passing.Go(func() { n.safe.saved.countWaiting(ctx) })
-	n.background.passing.Go(func() { n.safe.saved.KeepPruning(ctx, n.applier.TopicToSearch) })
+	n.background.passing.Go(func() { n.safe.saved.KeepPruning(ctx, n.replicas.rebuilder.TopicToSearch) })
 	if err := n.proxy.Listen(); err != nil {
 		return err
 	}
@@ -345,17 +329,6 @@ func (n *Node) Open() error {
 	return nil
 }
 
-func (n *Node) openApplier() error {
-	logs := make(map[uint32]apply.Log)
-	for _, g := range n.raft.Groups() {
-		logs[g.ID] = g.Log()
-	}
-	if err := n.applier.Open(logs); err != nil {
-		return err
-	}
-	return n.raft.WatchFile(filepath.Join(n.cfg.DataDir, store.FileName))
-}
-
 // Drain hands over leadership and waits for clients' requests.
 func (n *Node) Drain(ctx context.Context) {
 	n.background.stopLinger()
@@ -366,7 +339,7 @@ func (n *Node) Drain(ctx context.Context) {
 	if err := n.proxy.Shutdown(ctx); err != nil {
 		n.log.Warn("some clients were disconnected", "error", err)
 	}
-	if !n.applier.FlushPromised(ctx) {
+	if !n.applier.Promises().FlushPromised(ctx) {
 		n.log.Warn("the broker is missing acknowledged records, which the Raft logs keep", "next", "start this node again before you use its broker without it")
 	}
 	n.departures.standalone.CatchUp(ctx)
@@ -388,7 +361,7 @@ func (n *Node) Close() error {
 	n.retention.Close()
 	n.parts.Close()
 	n.certs.Close()
-	errs = append(errs, n.departures.standalone.Close(), n.access.Close(), n.applier.Close(), n.segments.Close(), n.raft.Close(), n.broker.Close())
+	errs = append(errs, n.departures.standalone.Close(), n.access.Close(), n.closeReplicas(), n.segments.Close(), n.raft.Close(), n.broker.Close())
 	n.broker.network.Close()
 	return errors.Join(errs...)
 }
@@ -397,7 +370,9 @@ func (n *Node) Close() error {
 func (n *Node) Addrs() []net.Addr { return n.proxy.Addrs() }
 
 // Failed returns the channels that are closed if Raft or the applier cannot continue.
-func (n *Node) Failed() (raft, applier <-chan struct{}) { return n.raft.Failed(), n.applier.Failed() }
+func (n *Node) Failed() (raft, applier <-chan struct{}) {
+	return n.raft.Failed(), n.applier.Context().Done()
+}
 
 // Err returns why the node cannot continue, or nil.
 func (n *Node) Err() error { return cmp.Or(n.raft.Err(), n.applier.Err()) }

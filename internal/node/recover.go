@@ -13,8 +13,8 @@ import (
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/broker"
 	"lockstep/internal/raft/raftnode"
-	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/offsetgap"
+	"lockstep/internal/replica/rebuild"
 	"lockstep/transport"
 )
 
@@ -98,7 +98,7 @@ type survivorsBroker struct {
 
 // Ahead implements raftnode.LocalBroker.
 func (s survivorsBroker) Ahead(ctx context.Context, groups []*fsm.Group, copied bool) (string, error) {
-	diverged, err := apply.StoredDiverged(s.cfg.DataDir)
+	diverged, err := rebuild.StoredDiverged(s.cfg.DataDir)
 	if err != nil {
 		return "", err
 	}

@@ -36,16 +36,11 @@ type savedRecords struct {
 	rescuer *logrescue.Rescuer
 }
 
-func (n *Node) newSavedRecords() (savedRecords, error) {
-	store, err := saved.Open(saved.Config{DataDir: n.cfg.DataDir, Limit: int64(n.cfg.Recovery.SaveBytes), Room: n.dataDirSpare, Logger: n.log.Named("saved")})
-	if err != nil {
-		return savedRecords{}, err
-	}
-
-	n.applier.SaveTo(store, copiedBroker{n.broker})
+func (n *Node) newSavedRecords() savedRecords {
+	store := n.replicas.saved
 	n.raft.Handle(transport.MethodProduceSaved, peercall.Handler("a batch of saved records", savedProducer{n}.produceHere))
-	rescuer := &logrescue.Rescuer{Self: n.cfg.Node.ID, Local: logrescue.Serve(n.raft).WithSpool(n.applier.Spooled), Monitor: n.parts.Monitor, Store: store}
-	return savedRecords{store, n, rescuer}, nil
+	rescuer := &logrescue.Rescuer{Self: n.cfg.Node.ID, Local: logrescue.Serve(n.raft).WithSpool(n.applier.Replicas().Spooled), Monitor: n.parts.Monitor, Store: store}
+	return savedRecords{store, n, rescuer}
 }
 
 // SaveLosses implements admin.Saved.
@@ -64,7 +59,7 @@ func (s savedRecords) countWaiting(ctx context.Context) {
 		}
 		return waits
 	}
-	s.CountWaiting(ctx, damaged, s.n.applier.TopicToSearch)
+	s.CountWaiting(ctx, damaged, s.n.replicas.rebuilder.TopicToSearch)
 }
 
 func (s savedRecords) announce(a *monitor.Announcement) {
@@ -82,11 +77,11 @@ func (s savedRecords) Produce(ctx context.Context, topic, to string, overwrite b
 	}
 
 	// The next attempt of the rebuild could save the same records again.
-	if slices.ContainsFunc(s.n.applier.Damaged(), func(d apply.Damage) bool { return d.Name == topic }) {
+	if slices.ContainsFunc(s.n.applier.Replicas().Damaged(), func(d apply.Damage) bool { return d.Name == topic }) {
 		return saved.Result{}, fmt.Errorf("topic %s is still quarantined on this node: let its rebuild end first, which lockstep status shows", topic)
 	}
 
-	if err := s.Prune(ctx, s.n.applier.TopicToSearch)[topic]; err != nil && to == topic {
+	if err := s.Prune(ctx, s.n.replicas.rebuilder.TopicToSearch)[topic]; err != nil && to == topic {
 		return saved.Result{}, fmt.Errorf("it is not known yet which saved records topic %s has lost: %w; "+
 			"wait for that, or name another topic with --to", topic, err)
 	}
@@ -102,7 +97,7 @@ func (s savedRecords) refuseCompacted(ctx context.Context, name string) error {
 
 	settings := topicsettings.Effective{Brokers: brokerSettings{defaults: s.n.topics}}
 	switch {
-	case settings.Compacts(t), s.n.applier.Gaps(fsm.TP{Topic: t.ID}).Anywhere:
+	case settings.Compacts(t), s.n.applier.Replicas().Gaps(fsm.TP{Topic: t.ID}).Anywhere:
 		return saved.RefuseCompacted(name)
 	case !settings.DefaultsKnown() && t.Config[kafkaconfig.CleanupPolicy] == "":
 		return fmt.Errorf("it is not known whether topic %s is compacted: start this node's broker, or set the topic's cleanup.policy", name)

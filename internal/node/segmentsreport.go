@@ -16,7 +16,7 @@ func (n *Node) segmentsReport() *monitor.SegmentsReport {
 		return r
 	}
 
-	copies, limit := n.applier.CopyProgress().Work, int64(n.cfg.Recovery.CopyBytesPerSecond)
+	copies, limit := n.replicas.fetcher.Progress().Work, int64(n.cfg.Recovery.CopyBytesPerSecond)
 	r.ProduceSeconds = copies.Time(false, limit).Seconds() + n.safe.SecondsLeft(false)
 	r.SegmentsSeconds = copies.Time(true, limit).Seconds() + n.safe.SecondsLeft(true)
 	return r

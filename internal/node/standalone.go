@@ -41,7 +41,7 @@ func (k keptNode) Cluster() standalone.Cluster {
 func (k keptNode) Defaults() map[string]string { return k.n.topics.State().Merged }
 
 func (k keptNode) Replica(topic uint64, config map[string]string) (standalone.Replica, bool) {
-	uuid, own, exists := k.n.applier.OwnSettings(topic, config)
+	uuid, own, exists := k.n.replicas.topics.OwnSettings(topic, config)
 	return standalone.Replica{UUID: uuid, Config: own}, exists
 }
 

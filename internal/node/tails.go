@@ -27,7 +27,7 @@ func asTPs(partitions []proxy.TopicPartition) []fsm.TP {
 }
 
 func (t tails) AwaitBroker(ctx context.Context, partitions []proxy.TopicPartition, poll time.Duration) []int {
-	return t.n.applier.AwaitPromised(ctx, asTPs(partitions), poll)
+	return t.n.applier.Promises().AwaitPromised(ctx, asTPs(partitions), poll)
 }
 
 // MayReadTails leaves the reads to an authorizer without ACLs, because the node never hears of a change there. It also leaves
@@ -46,9 +46,9 @@ func (t tails) MayReadTails(authorizes bool) bool {
 }
 
 func (t tails) WatchTails(partitions []proxy.TopicPartition, wake chan<- struct{}) (stop func(), ok bool) {
-	return t.n.applier.WatchTails(asTPs(partitions), wake)
+	return t.n.applier.Promises().WatchTails(asTPs(partitions), wake)
 }
 
 func (t tails) ReadTail(into []kafkawire.Batch, p proxy.TopicPartition, offset int64) ([]kafkawire.Batch, int64, bool) {
-	return t.n.applier.ReadTail(into, fsm.TP(p), offset)
+	return t.n.applier.Promises().ReadTail(into, fsm.TP(p), offset)
 }

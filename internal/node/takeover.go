@@ -25,21 +25,21 @@ func (b scannedBroker) Batches(ctx context.Context, topic string, partition int3
 
 func (n *Node) connectParts(cfg parts.Config) {
 	prescan := foreigntopics.NewPrescan(n.broker.space)
-	own := foreigntopics.New(n.cfg.Node.ID, n.applier, scannedBroker{n.broker}).Continuing(prescan)
+	own := foreigntopics.New(n.cfg.Node.ID, n.replicas.topics, scannedBroker{n.broker}).Continuing(prescan)
 	cfg.Adopter.TakeOver, cfg.Adopter.HandBackSettings = n.takeOver(own, prescan), n.handBackSettings
 	cfg.Adopter.Tables = n.broker.Admin
 	cfg.Adopter.Defaults = keptNode{n}.Defaults
-	cfg.Adopter.NeedsLogDir = func() (int, int) { return n.applier.WithFillers(), n.segments.LoadedFolders() }
+	cfg.Adopter.NeedsLogDir = func() (int, int) { return n.replicas.topics.WithFillers(), n.segments.LoadedFolders() }
 	cfg.Adopter.Ignored = func(ctx context.Context, topic string) []string { return ignored.Lines(ctx, n.broker.Admin, topic) }
 	// The proxy is created after the monitor.
 	cfg.Monitor.Findings = append(cfg.Monitor.Findings, func() []finding.Finding { return n.proxy.LimitsReached() })
-	n.parts = parts.Connect(cfg, n.raft, n.applier, own)
+	n.parts = parts.Connect(cfg, n.raft, n.replicasForParts(), own)
 	n.topics.SetCatalog(catalogDefaults{n})
 }
 
 // handBackSettings undoes what nodes have set on the broker's topics, and what earlier releases set on the broker.
 func (n *Node) handBackSettings(ctx context.Context) (busy []string, err error) {
-	busy, err = n.applier.HandBackSettings(ctx)
+	busy, err = n.replicas.topics.HandBack(ctx, n.broker, n.applier.Replicas().Idle)
 	return busy, errors.Join(err, n.broker.RestoreProducerExpiry(ctx))
 }
 

@@ -14,7 +14,7 @@ import (
 	"lockstep/internal/broker"
 	"lockstep/internal/cluster/topicdefaults"
 	"lockstep/internal/raft/raftnode"
-	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/apply/topics"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
@@ -86,11 +86,11 @@ func exchangeDefaults(create func(topicdefaults.Config) *topicdefaults.Defaults,
 	return d
 }
 
-// passTopicDefaults passes changed defaults to the applier until ctx ends.
-func passTopicDefaults(ctx context.Context, d *topicdefaults.Defaults, a *apply.Applier) {
+// passTopicDefaults passes changed defaults to the topic keeper until ctx ends.
+func passTopicDefaults(ctx context.Context, d *topicdefaults.Defaults, keeper *topics.Keeper) {
 	for s := range watch.Changes(ctx, d.Changed) {
 		if s.Complete {
-			a.SetTopicDefaults(s.Own, s.Merged)
+			keeper.SetDefaults(s.Own, s.Merged)
 		}
 	}
 }
@@ -98,7 +98,7 @@ func passTopicDefaults(ctx context.Context, d *topicdefaults.Defaults, a *apply.
 // brokerSettings gives the proxy access to the brokers' settings.
 type brokerSettings struct {
 	defaults *topicdefaults.Defaults
-	applier  *apply.Applier
+	keeper   *topics.Keeper
 	fixed    map[string]proxy.Override
 }
 
@@ -117,7 +117,7 @@ func (b brokerSettings) MayDeleteTopics(ctx context.Context) (bool, error) {
 }
 
 // Compacted implements proxy.BrokerSettings.
-func (b brokerSettings) Compacted(topic uint64) bool { return b.applier.MayHaveFillers(topic) }
+func (b brokerSettings) Compacted(topic uint64) bool { return b.keeper.MayHaveFillers(topic) }
 
 // Altered implements proxy.BrokerSettings.
 func (b brokerSettings) Altered() { b.defaults.Refresh() }

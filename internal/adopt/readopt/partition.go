@@ -10,8 +10,8 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
-	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/foreigntopics"
+	"lockstep/internal/replica/rebuild"
 	"lockstep/internal/sys/advice"
 	"lockstep/internal/sys/watch"
 )
@@ -81,7 +81,7 @@ func refuseLosses(topic string, losses []Loss) error {
 		strings.Join(named, ", "), advice.Next, advice.RebuildCommand(topic, "--accept-loss"))
 }
 
-func anyDamaged(all map[int32]apply.Remains) bool {
+func anyDamaged(all map[int32]rebuild.Remains) bool {
 	for _, r := range all {
 		if r.Damaged {
 			return true
@@ -93,7 +93,7 @@ func anyDamaged(all map[int32]apply.Remains) bool {
 // noteServed remembers the partitions whose logs are correct. The release quarantines them, and they need not be read again.
 func (j *job) noteServed() {
 	j.served = make(map[int32]bool)
-	for n, r := range j.Applier.Remains(j.old.ID) {
+	for n, r := range j.Replicas.Remains(j.old.ID) {
 		j.served[n] = r.Served
 	}
 }
@@ -114,7 +114,7 @@ func (j *job) awaitPartitions(ctx context.Context, content *foreigntopics.Conten
 }
 
 func (j *job) partitions(content *foreigntopics.Content) (all []partition, known bool) {
-	remains := j.Applier.Remains(j.old.ID)
+	remains := j.Replicas.Remains(j.old.ID)
 	released := j.served != nil
 	for i := range j.old.Groups {
 		n := int32(i)
@@ -144,7 +144,7 @@ func (j *job) partitions(content *foreigntopics.Content) (all []partition, known
 }
 
 // committed returns what a partition's Raft group knows.
-func (j *job) committed(n int32, r apply.Remains) (p partition, leads bool) {
+func (j *job) committed(n int32, r rebuild.Remains) (p partition, leads bool) {
 	p.tp = fsm.TP{Topic: j.old.ID, Partition: n}
 	group := j.Node.Group(j.old.Groups[n])
 	term := group.Leading.Get()

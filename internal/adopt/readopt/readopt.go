@@ -26,8 +26,8 @@ import (
 	"lockstep/internal/cluster/logrescue"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/raft/raftnode"
-	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/foreigntopics"
+	"lockstep/internal/replica/rebuild"
 	"lockstep/internal/sys/advice"
 )
 
@@ -38,9 +38,14 @@ const (
 	partBytes = 512 << 10
 )
 
-// Applier is the node's applier (apply.Applier).
-type Applier interface {
-	Remains(topic uint64) map[int32]apply.Remains
+// Replicas are the local broker's replicas (rebuild.Rebuilder).
+type Replicas interface {
+	Remains(topic uint64) map[int32]rebuild.Remains
+}
+
+// Topics are the local broker's topics (topics.Keeper).
+type Topics interface {
+	// ReleaseTopic quarantines all partitions of a topic for good, and keeps the broker's topic when this topic id is deleted.
 	ReleaseTopic(ctx context.Context, topic uint64) error
 }
 
@@ -56,7 +61,8 @@ type Readopter struct {
 	Self     int32
 	Node     *raftnode.Node
 	Requests adopt.Requests
-	Applier  Applier
+	Replicas Replicas
+	Topics   Topics
 	Broker   Broker
 	Scanner  *foreigntopics.Scanner
 	// AbortIn aborts the cluster's open transactions in a topic, and counts them.
@@ -135,7 +141,7 @@ func (r *Readopter) begin(ctx context.Context, q Request) (*job, error) {
 	if j.old == nil {
 		return nil, errors.New("there is no such topic, so it has no quarantined partition (lockstep status names what is quarantined)")
 	}
-	if !anyDamaged(r.Applier.Remains(j.old.ID)) {
+	if !anyDamaged(r.Replicas.Remains(j.old.ID)) {
 		return nil, errors.New("it has no quarantined partition (lockstep status names what is quarantined)")
 	}
 
@@ -154,7 +160,7 @@ func (j *job) run(ctx context.Context) error {
 	}
 
 	j.noteServed()
-	if err := j.Applier.ReleaseTopic(ctx, j.old.ID); err != nil {
+	if err := j.Topics.ReleaseTopic(ctx, j.old.ID); err != nil {
 		return err
 	}
 	if err := j.endTransactions(ctx); err != nil {

@@ -13,6 +13,7 @@ import (
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/rebuild"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
@@ -77,7 +78,7 @@ type Applier interface {
 	Dispensable(ctx context.Context, topic uint64) []int32
 	OnlyHere(ctx context.Context, tp fsm.TP) (*repair.Offsets, error)
 	QuarantineConflicts(topic string) (id uint64, yielded bool)
-	Rebuild(ctx context.Context, topic uint64, o apply.RebuildOptions) error
+	Rebuild(ctx context.Context, topic uint64, o rebuild.Options) error
 	NoteAcknowledged(tp fsm.TP, earlier int64) error
 	ReleaseEmpty(ctx context.Context, topic uint64) error
 	GivenUp(ctx context.Context, ranges fsm.LostRanges) (bool, error)

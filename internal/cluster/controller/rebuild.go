@@ -14,6 +14,7 @@ import (
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/apply/topics"
+	"lockstep/internal/replica/rebuild"
 	"lockstep/internal/replica/saved"
 	"lockstep/internal/sys/failpoint"
 	"lockstep/internal/sys/progress"
@@ -52,13 +53,13 @@ type rebuilder struct {
 type rebuilds struct {
 	wake chan struct{} // capacity 1
 
-	mu        sync.Mutex                      // guards the fields below
-	requested map[uint64]apply.RebuildOptions // topics that an operator wants rebuilt
+	mu        sync.Mutex                 // guards the fields below
+	requested map[uint64]rebuild.Options // topics that an operator wants rebuilt
 	stages    map[uint64]monitor.RebuildStatus
 }
 
 func newRebuilds() rebuilds {
-	return rebuilds{wake: make(chan struct{}, 1), requested: make(map[uint64]apply.RebuildOptions), stages: make(map[uint64]monitor.RebuildStatus)}
+	return rebuilds{wake: make(chan struct{}, 1), requested: make(map[uint64]rebuild.Options), stages: make(map[uint64]monitor.RebuildStatus)}
 }
 
 // set stores a stage. It returns whether the stage has changed.
@@ -103,7 +104,7 @@ func (r *rebuilds) forget(topic uint64) {
 	delete(r.requested, topic)
 }
 
-func (r *rebuilds) request(topic uint64) (o apply.RebuildOptions, requested bool) {
+func (r *rebuilds) request(topic uint64) (o rebuild.Options, requested bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	o, requested = r.requested[topic]
@@ -121,7 +122,7 @@ func (r *rebuilder) Rebuilds() []monitor.RebuildStatus {
 // whose keys conflict with a peer's are quarantined first. It returns at once; Rebuilds shows the progress. With force one
 // complete copy on another node is enough, and a topic with records that Lockstep did not write may be deleted. It is safe for
 // concurrent use.
-func (r *rebuilder) Rebuild(topic string, o apply.RebuildOptions) error {
+func (r *rebuilder) Rebuild(topic string, o rebuild.Options) error {
 	id, damaged := r.applier.QuarantineConflicts(topic)
 	for _, d := range r.applier.Damaged() {
 		if d.Name == topic && !damaged {
@@ -232,7 +233,7 @@ func (r *rebuilder) releaseLock(ctx context.Context, topic uint64) bool {
 // rebuild takes the lock, waits until enough other copies are verified, and rebuilds the topic.
 // The lock comes first: otherwise two nodes could delete their copies, each relying on the
 // other's. If an attempt fails before the old copy is deleted, the lock is released.
-func (r *rebuilder) rebuild(ctx context.Context, d apply.Damage, o apply.RebuildOptions, job *rebuildJob) error {
+func (r *rebuilder) rebuild(ctx context.Context, d apply.Damage, o rebuild.Options, job *rebuildJob) error {
 	if err := r.checkRebuildAllowed(ctx, d); err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/apply/topics"
+	"lockstep/internal/replica/rebuild"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/testkit/clustertest"
 )
@@ -85,7 +86,7 @@ func TestRebuildNeedsTheOthers(t *testing.T) {
 					return
 				}
 				// With force one complete copy is enough.
-				if err := m.Cluster.Rebuild("t", apply.RebuildOptions{Force: true}); err != nil {
+				if err := m.Cluster.Rebuild("t", rebuild.Options{Force: true}); err != nil {
 					t.Fatal(err)
 				}
 				r.Reports(m, "the rebuild by force", func(status.Cluster) bool {
@@ -172,7 +173,7 @@ func TestRebuildLockOfADeadNode(t *testing.T) {
 		})
 		m := r.Members[3]
 		awaitStage(r, m, monitor.StageLock)
-		if err := m.Cluster.Rebuild("t", apply.RebuildOptions{Force: true}); err != nil {
+		if err := m.Cluster.Rebuild("t", rebuild.Options{Force: true}); err != nil {
 			t.Fatal(err)
 		}
 		for range 3 {
@@ -212,13 +213,13 @@ func TestRebuildByOrder(t *testing.T) {
 		r, _ := damagedRig(t, nil, nil)
 		m := r.Members[3]
 		awaitStage(r, m, monitor.StageRequest)
-		if err := r.Members[1].Cluster.Rebuild("t", apply.RebuildOptions{}); !errors.Is(err, controller.ErrNoDamage) {
+		if err := r.Members[1].Cluster.Rebuild("t", rebuild.Options{}); !errors.Is(err, controller.ErrNoDamage) {
 			t.Errorf("a node with nothing to rebuild: %v", err)
 		}
 		if _, rebuilt := rebuildCalls(m.Applier); len(rebuilt) > 0 {
 			t.Fatal("rebuilt without an order")
 		}
-		if err := m.Cluster.Rebuild("t", apply.RebuildOptions{}); err != nil {
+		if err := m.Cluster.Rebuild("t", rebuild.Options{}); err != nil {
 			t.Fatal(err)
 		}
 		r.Reports(m, "the rebuild", func(s status.Cluster) bool {
@@ -386,7 +387,7 @@ func TestRebuildOfTheOnlyCopy(t *testing.T) {
 		if s := awaitStage(r, m, monitor.StageRequest); !strings.Contains(s.Reason, "run lockstep rebuild t, which serves") {
 			t.Errorf("%+v", s)
 		}
-		if err := m.Cluster.Rebuild("t", apply.RebuildOptions{Force: true}); err == nil {
+		if err := m.Cluster.Rebuild("t", rebuild.Options{Force: true}); err == nil {
 			t.Error("a request to copy the topic from a peer was accepted")
 		}
 		if _, rebuilt := rebuildCalls(m.Applier); len(rebuilt) > 0 {

@@ -10,6 +10,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/rebuild"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/replica/saved"
 	"lockstep/internal/sys/advice"
@@ -29,9 +30,9 @@ type rebuildJob struct {
 	totalPause time.Duration // the sum of the pauses between attempts after that time
 	search     saved.Unfinished
 
-	options apply.RebuildOptions // of the newest attempt
-	stop    context.CancelFunc   // ends the attempt under way; nil: there is none
-	asked   bool                 // a request came since the newest attempt began, and must not wait for its pause
+	options rebuild.Options    // of the newest attempt
+	stop    context.CancelFunc // ends the attempt under way; nil: there is none
+	asked   bool               // a request came since the newest attempt began, and must not wait for its pause
 	retryAt time.Time
 	pause   time.Duration
 }

@@ -11,6 +11,7 @@ import (
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/rebuild"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/testkit/clustertest"
 )
@@ -98,7 +99,7 @@ func TestForceDoesNotWaitForASlowPeer(t *testing.T) {
 		m := r.Members[3]
 		awaitStage(r, m, monitor.StageVerifying)
 
-		if err := m.Cluster.Rebuild("t", apply.RebuildOptions{Force: true}); err != nil {
+		if err := m.Cluster.Rebuild("t", rebuild.Options{Force: true}); err != nil {
 			t.Fatal(err)
 		}
 		r.Until("the rebuild", func() bool { return len(m.Applier.Damaged()) == 0 })

@@ -39,7 +39,7 @@ const (
 // DiffersEvent is the message that a node logs when it first sees that another voter has a different state.
 const DiffersEvent = "the replicated state has diverged: another node's state differs from this node's"
 
-// Replicas are the replicas on the local broker. apply.Applier describes the methods.
+// Replicas are the replicas on the local broker. rebuild.Rebuilder describes the methods.
 type Replicas interface {
 	QuarantineDiverged(group uint32, partitions []fsm.TP) error
 	ReviveTopics(ctx context.Context, open map[uint64]string) error

@@ -66,12 +66,10 @@ func (c *CopyReport) TimeLeft() string {
 // maxUnderWay bounds the copies that an announcement lists.
 const maxUnderWay = 8
 
-// Report makes a RecoveryReport from the applier's state and the other reports.
-func Report(a *apply.Applier, log LogReport, t throttle.Report) RecoveryReport {
-	m := a.Metrics()
-	r := RecoveryReport{Log: log, Throttle: &t, Scrub: a.Scrub(), Paths: m.Recoveries, Quarantines: a.Quarantines(),
+// Report makes a RecoveryReport from the reports of the node's components.
+func Report(m apply.Metrics, p repair.CopyProgress, scrub repair.ScrubStatus, log LogReport, t throttle.Report) RecoveryReport {
+	r := RecoveryReport{Log: log, Throttle: &t, Scrub: scrub, Paths: m.Recoveries, Quarantines: m.Quarantines,
 		Flushes: m.Flushes, FlushErrors: m.FlushErrors, Unflushed: m.Unflushed}
-	p := a.CopyProgress()
 	r.Copied = p.TotalBytes
 	if len(p.Partitions) > 0 {
 		r.Copy = &CopyReport{Partitions: len(p.Partitions), Percent: p.Percent, BytesPerSecond: p.BytesPerSecond,

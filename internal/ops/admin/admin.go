@@ -28,7 +28,7 @@ import (
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/cluster/topicdefaults"
 	"lockstep/internal/raft/raftnode"
-	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/rebuild"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/lookup"
@@ -279,7 +279,7 @@ func (s *Server) rebuild(w http.ResponseWriter, r *http.Request) {
 		writeError(w, http.StatusBadRequest, errors.New("rebuild needs ?topic="))
 		return
 	}
-	o := apply.RebuildOptions{Force: r.URL.Query().Get("force") == "true", Discard: r.URL.Query().Get("discard") == "true"}
+	o := rebuild.Options{Force: r.URL.Query().Get("force") == "true", Discard: r.URL.Query().Get("discard") == "true"}
 	if err := s.cluster.Rebuild(topic, o); err != nil {
 		writeError(w, http.StatusConflict, err)
 		return

@@ -20,7 +20,7 @@ import (
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/cluster/topicdefaults"
-	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/rebuild"
 	"lockstep/internal/sys/finding"
 )
 
@@ -103,7 +103,7 @@ func (c *Client) LogEnds(ctx context.Context, addr, topic string, partition int3
 }
 
 // Rebuild requests the rebuild of a topic on the node's broker.
-func (c *Client) Rebuild(ctx context.Context, addr, topic string, o apply.RebuildOptions) error {
+func (c *Client) Rebuild(ctx context.Context, addr, topic string, o rebuild.Options) error {
 	q := url.Values{"topic": {topic}, "force": {strconv.FormatBool(o.Force)}, "discard": {strconv.FormatBool(o.Discard)}}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()

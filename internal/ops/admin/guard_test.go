@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/rebuild"
 	"lockstep/internal/testkit/testaddr"
 )
 
@@ -116,11 +116,11 @@ func TestOpenedServerAsksForTheToken(t *testing.T) {
 	c := NewClient(nil)
 	defer c.Close()
 	// The topic is missing, so that a request which gets through changes nothing.
-	if err := c.Rebuild(t.Context(), addr, "", apply.RebuildOptions{}); err == nil || !strings.Contains(err.Error(), "--token-file") {
+	if err := c.Rebuild(t.Context(), addr, "", rebuild.Options{}); err == nil || !strings.Contains(err.Error(), "--token-file") {
 		t.Fatalf("without a token: got %v", err)
 	}
 	c.Token = token
-	if err := c.Rebuild(t.Context(), addr, "", apply.RebuildOptions{}); err == nil || !strings.Contains(err.Error(), "?topic=") {
+	if err := c.Rebuild(t.Context(), addr, "", rebuild.Options{}); err == nil || !strings.Contains(err.Error(), "?topic=") {
 		t.Fatalf("with the token: got %v, want it to reach the handler", err)
 	}
 }

@@ -23,7 +23,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/rebuild"
 	"lockstep/internal/security/tlsfiles"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/testaddr"
@@ -175,7 +175,7 @@ func asks(t *testing.T, addr, ca, cert, key, token string) (read, change error) 
 	if read == nil && (len(infos) != 1 || infos[0].Topic != "read") {
 		t.Fatalf("read %v", infos)
 	}
-	return read, c.Rebuild(t.Context(), addr, "orders", apply.RebuildOptions{})
+	return read, c.Rebuild(t.Context(), addr, "orders", rebuild.Options{})
 }
 
 func TestCertificateOrTokenLogsIn(t *testing.T) {
@@ -266,7 +266,7 @@ func TestPlainAndTLSAdminPorts(t *testing.T) {
 	c := NewClient(secure)
 	defer c.Close()
 	// The topic is missing: the request that gets through changes nothing.
-	if err := c.Rebuild(t.Context(), RegisteredURL(s.cfg.Listen), "", apply.RebuildOptions{}); err == nil || !strings.Contains(err.Error(), "?topic=") {
+	if err := c.Rebuild(t.Context(), RegisteredURL(s.cfg.Listen), "", rebuild.Options{}); err == nil || !strings.Contains(err.Error(), "?topic=") {
 		t.Errorf("plain HTTP to a node that registered it: %v", err)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/foreigntopics"
+	"lockstep/internal/replica/rebuild"
 	"lockstep/internal/testkit/weakbroker"
 	"lockstep/kafkawire"
 )
@@ -52,7 +53,7 @@ func (w *world) foreignRecords(name string, records int) {
 // survey reads a foreign topic as topic 1.
 func (w *world) survey(name string) *foreigntopics.Content {
 	w.t.Helper()
-	s, err := foreigntopics.New(1, w.applier, w.local).Scan(w.t.Context(), name, adoptedTP.Topic)
+	s, err := foreigntopics.New(1, w.applier.topics, w.local).Scan(w.t.Context(), name, adoptedTP.Topic)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -102,7 +103,7 @@ func bindUnchanged(t *testing.T, w *world) {
 	if s.Problem != "" || len(s.Partitions) != 1 || s.Partitions[0].End != 7 || s.Partitions[0].Last.Base != 6 {
 		t.Fatalf("the survey says %+v", s)
 	}
-	surveyor := foreigntopics.New(1, w.applier, w.local)
+	surveyor := foreigntopics.New(1, w.applier.topics, w.local)
 	if f, err := surveyor.Foreign(t.Context()); err != nil || len(f) != 1 || f[0].Name != "old" || f[0].CopyID != s.CopyID || f[0].Empty() {
 		t.Errorf("foreign topics: %+v, %v", f, err)
 	}
@@ -126,7 +127,7 @@ func bindUnchanged(t *testing.T, w *world) {
 		}
 		w.restart()
 	}
-	if f, err := foreigntopics.New(1, w.applier, w.local).Foreign(t.Context()); err != nil || len(f) != 0 {
+	if f, err := foreigntopics.New(1, w.applier.topics, w.local).Foreign(t.Context()); err != nil || len(f) != 0 {
 		t.Errorf("an adopted topic is still foreign: %+v, %v", f, err)
 	}
 	// The topic gets one more partition, without records.
@@ -167,7 +168,7 @@ func quarantineGrownSource(t *testing.T, w *world) {
 	if n := len(w.local.brokerLog(t, "old", 0)); n != 4 {
 		t.Errorf("the broker holds %d batches, had 4", n)
 	}
-	if f, err := foreigntopics.New(1, w.applier, w.local).Foreign(t.Context()); err != nil || len(f) != 1 {
+	if f, err := foreigntopics.New(1, w.applier.topics, w.local).Foreign(t.Context()); err != nil || len(f) != 1 {
 		t.Errorf("foreign topics: %+v, %v", f, err)
 	}
 }
@@ -181,7 +182,7 @@ func keepOtherCopy(t *testing.T, w *world) {
 	s := w.survey("old")
 	w.openAdopted("old", &fsm.Adopted{Sources: []string{strings.Repeat("ab", 16)}, Partitions: s.Partitions})
 	w.wantQuarantine(adoptedTP, "lockstep rebuild old --force")
-	if err := w.applier.Rebuild(t.Context(), 1, RebuildOptions{}); err == nil {
+	if err := w.applier.Rebuild(t.Context(), 1, rebuild.Options{}); err == nil {
 		t.Error("a copy kept aside was given up without force")
 	}
 	w.restart()
@@ -189,7 +190,7 @@ func keepOtherCopy(t *testing.T, w *world) {
 	if n := len(w.local.brokerLog(t, "old", 0)); n != 4 {
 		t.Fatalf("the broker holds %d batches, had 4", n)
 	}
-	if err := w.applier.Rebuild(t.Context(), 1, RebuildOptions{Force: true}); err != nil {
+	if err := w.applier.Rebuild(t.Context(), 1, rebuild.Options{Force: true}); err != nil {
 		t.Fatal(err)
 	}
 	w.awaitCopying()
@@ -275,8 +276,8 @@ func TestTopicWithTransactionsIsAdopted(t *testing.T) {
 	w.openAdopted("tx", &fsm.Adopted{Sources: []string{s.CopyID}, Partitions: s.Partitions, Transactions: true})
 	w.send(adoptedTP, 2)
 	w.restart()
-	if err := w.visible(adoptedTP, w.end(adoptedTP)); err != nil || !w.applier.MayHaveFillers(1) || w.applier.Compacted(1) {
-		t.Errorf("%v; it may have fillers: %t", err, w.applier.MayHaveFillers(1))
+	if err := w.visible(adoptedTP, w.end(adoptedTP)); err != nil || !w.applier.topics.MayHaveFillers(1) || w.applier.topics.Compacted(1) {
+		t.Errorf("%v; it may have fillers: %t", err, w.applier.topics.MayHaveFillers(1))
 	}
 }
 
@@ -296,11 +297,11 @@ func TestTopicThatGrowsDuringItsSurvey(t *testing.T) {
 	w := newWorld(t, 1, nil)
 	w.foreignTopic("old", 2)
 	write := func() { w.foreignRecords("old", 1) }
-	s, err := foreigntopics.New(1, w.applier, endingBroker{w.local, sync.OnceFunc(write)}).Scan(t.Context(), "old", 1)
+	s, err := foreigntopics.New(1, w.applier.topics, endingBroker{w.local, sync.OnceFunc(write)}).Scan(t.Context(), "old", 1)
 	if err != nil || s.Problem != "" || s.Partitions[0].End != 3 {
 		t.Errorf("after one more batch: %+v, %v", s, err)
 	}
-	if s, err = foreigntopics.New(1, w.applier, endingBroker{w.local, write}).Scan(t.Context(), "old", 1); err != nil || !strings.Contains(s.Problem, "something writes") {
+	if s, err = foreigntopics.New(1, w.applier.topics, endingBroker{w.local, write}).Scan(t.Context(), "old", 1); err != nil || !strings.Contains(s.Problem, "something writes") {
 		t.Errorf("under steady writes: %+v, %v", s, err)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/replica/apply/topics"
 	"lockstep/internal/replica/foreigntopics"
+	"lockstep/internal/replica/rebuild"
 	"lockstep/internal/testkit/testdir"
 )
 
@@ -58,7 +59,7 @@ func TestCopyKeptAsideComesBack(t *testing.T) {
 	w.restart() // the weak broker's front keeps idle connections open
 	w.wantQuarantine(adoptedTP, "a copy of its own")
 	w.wantQuarantine(second, "a copy of its own")
-	if err := w.applier.Rebuild(t.Context(), 1, RebuildOptions{}); !errors.Is(err, topics.ErrNotOurs) {
+	if err := w.applier.Rebuild(t.Context(), 1, rebuild.Options{}); !errors.Is(err, topics.ErrNotOurs) {
 		t.Errorf("a rebuild without force: %v, want %v", err, topics.ErrNotOurs)
 	}
 }
@@ -96,7 +97,7 @@ func TestDeletedTopicComesBack(t *testing.T) {
 	w.restart()
 	var f []foreigntopics.ForeignTopic
 	w.await("the broker lists its topics", func() bool {
-		f, _ = foreigntopics.New(1, w.applier, w.local).Foreign(t.Context())
+		f, _ = foreigntopics.New(1, w.applier.topics, w.local).Foreign(t.Context())
 		return len(f) == 2
 	})
 	if !f[0].Deleted || f[1].Deleted {

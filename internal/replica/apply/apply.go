@@ -15,6 +15,7 @@ import (
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/apply/brokerdisk"
 	"lockstep/internal/replica/apply/loading"
+	"lockstep/internal/replica/apply/notes"
 	"lockstep/internal/replica/apply/spool"
 	"lockstep/internal/replica/apply/topics"
 	"lockstep/internal/replica/repair"
@@ -25,16 +26,17 @@ import (
 
 // Config of an Applier. Sizes that are zero get their defaults.
 type Config struct {
-	Self   int32 // this node's id
 	Broker Broker
-	// CopySession returns one of CopySessions connections for batches copied from peers. nil: use Broker.Session.
+	Topics *topics.Keeper // the caller opens it before the applier, and with the applier's Context
+	Notes  *notes.Tables  // the caller opens them before the applier, and closes them after it
+	// CopySession returns one of CopySessions connections for batches copied from peers.
 	CopySession func(ctx context.Context, n int) (Session, error)
-	// Refills throttles appends from the Raft log to a broker that has lost data. nil: no throttle.
+	// Refills throttles appends from the Raft log to a broker that has lost data.
 	Refills *throttle.Gate
-	// Segments writes new replicas as segment files. nil: they are copied by Produce.
+	// Segments writes new replicas as segment files.
 	Segments *staging.Area
 
-	DataDir    string // the directory of bindings.db
+	DataDir    string // has the spool
 	LaneBytes  int64  // memory limit of a partition's append queue (default 4 MiB)
 	GroupBytes int64  // memory limit of all append queues of a Raft group together (default 64 MiB)
 
@@ -44,27 +46,22 @@ type Config struct {
 	TrustAfter time.Duration
 	// CheckpointSpacing is the distance between two candidate checkpoints, in bytes of Raft log (default 4 MiB).
 	CheckpointSpacing int64
-	// TopicDefaults says that SetTopicDefaults will be called. See topics.Config.AwaitDefaults.
-	TopicDefaults bool
 	// OthersDurable reports whether a majority of the other nodes' brokers has a Raft group's entries on disk up to an index. Only
-	// then may this node trim entries that its own broker does not have yet. If OthersDurable is nil, the node never does so. One
-	// goroutine calls it, and it must not block.
+	// then may this node trim entries that its own broker does not have yet. One goroutine calls it, and it must not block.
 	OthersDurable func(group uint32, index uint64) bool
-	// AnotherDurable is OthersDurable for any one of the other brokers. It is called in the same way, and nil means never.
+	// AnotherDurable is OthersDurable for any one of the other brokers. It is called in the same way.
 	AnotherDurable func(group uint32, index uint64) bool
 	// LagsAsFollower reports whether the broker is falling behind in a Raft group that another node leads. A follower's lag does
-	// not slow the producers, so a full Raft log is then trimmed as if the broker were down. nil means never. It is called like
-	// OthersDurable.
+	// not slow the producers, so a full Raft log is then trimmed as if the broker were down. It is called like OthersDurable.
 	LagsAsFollower func(group uint32) bool
 	// Awaited reports whether the other nodes retain a Raft group's log for this broker, as in a cluster with a witness. This node
-	// then never trims entries that its broker is missing. nil means never. It is called like OthersDurable.
+	// then never trims entries that its broker is missing. It is called like OthersDurable.
 	Awaited func(group uint32) bool
-	// SpoolLimit returns the size limit of a Raft group's spool, given its current size. nil means no limit. It is called like
-	// OthersDurable.
+	// SpoolLimit returns the size limit of a Raft group's spool, given its current size. It is called like OthersDurable.
 	SpoolLimit func(held int64) int64
-	// Away reports whether other nodes host a partition, and this one does not. nil: never. Any goroutine may call it.
+	// Away reports whether other nodes host a partition, and this one does not. Any goroutine may call it.
 	Away func(fsm.TP) bool
-	// Transactions says whether the broker passed the test of transactions (package examine). nil: it is not tested.
+	// Transactions says whether the broker passed the test of transactions (package examine). nil: transactions are turned off.
 	Transactions *watch.Value[broker.TransactionSupport]
 
 	Logger hclog.Logger
@@ -82,20 +79,19 @@ const (
 	excessAfter = 2 * time.Second
 )
 
-// Applier writes the committed logs to the local broker.
+// Applier writes the committed logs to the local broker. Its own methods say how far it has come. Promises, RefusedBatches,
+// LogStarts and Replicas have what only one other component needs.
 type Applier struct {
 	cfg Config
 	log hclog.Logger
 
-	// Set before Open.
-	fetcher  fetcher          // nil: copying is not set up
-	scrubber *repair.Scrubber // nil: scrubbing is not set up
-	saving   saving
+	topics *topics.Keeper
+	notes  *notes.Tables
 
 	// Set by Open.
-	topics *topics.Keeper
-	loader *loading.Loader
-	notes  notes
+	fetcher  Fetcher
+	scrubber *repair.Scrubber
+	loader   *loading.Loader
 
 	flusher *flusher
 	counts  counts
@@ -109,7 +105,8 @@ type Applier struct {
 	changes watch.Index        // grows with state changes of lanes
 	after   delays
 
-	life sync.Mutex // held by Open and Close
+	keysMu sync.Mutex
+	life   sync.Mutex // held by Open and Close
 
 	mu    sync.RWMutex // guards lanes
 	lanes map[fsm.TP]*lane
@@ -125,29 +122,21 @@ func New(cfg Config) *Applier {
 	cfg.TrustAfter = cmp.Or(cfg.TrustAfter, brokerdisk.TrustAfter())
 	cfg.CheckpointSpacing = cmp.Or(cfg.CheckpointSpacing, defaultCheckpointSpacing)
 	a := &Applier{cfg: cfg, log: cfg.Logger.Named("apply"), feeders: make(map[uint32]*feeder), lanes: make(map[fsm.TP]*lane),
-		after: delays{excess: excessAfter, idle: idleAfter, load: loadStallTimeout}}
+		topics: cfg.Topics, notes: cfg.Notes, after: delays{excess: excessAfter, idle: idleAfter, load: loadStallTimeout}}
 	a.flusher = newFlusher(a)
 	a.ctx, a.cancel = context.WithCancelCause(context.Background())
 	return a
 }
 
-// Open reads the stored topic bindings and starts to follow the Raft logs. It is called once, before all other methods
-// but Close and Changes.
-func (a *Applier) Open(logs map[uint32]Log) error {
+// Open starts to follow the Raft logs. It is called once. The methods that are about partitions must not be called before it.
+func (a *Applier) Open(logs map[uint32]Log, fetcher Fetcher, scrubber *repair.Scrubber) (err error) {
 	a.life.Lock()
 	defer a.life.Unlock()
 	if a.ctx.Err() != nil {
 		return fmt.Errorf("open the applier: %w", context.Cause(a.ctx))
 	}
-	err := a.notes.open(filepath.Join(a.cfg.DataDir, "bindings.db"))
-	if err != nil {
-		return err
-	}
-	a.topics, err = topics.Open(a.ctx, topics.Config{Self: a.cfg.Self, Broker: a.cfg.Broker, File: a.notes.file, AwaitDefaults: a.cfg.TopicDefaults,
-		Notes: a.notes.replicaNotes, Segments: a.cfg.Segments, Logger: a.log})
-	if err != nil {
-		return err
-	}
+	a.fetcher = fetcher
+	a.scrubber = scrubber
 	a.loader = loading.Start(a.ctx, loading.Config{Area: a.cfg.Segments, Topics: a.topics, Need: a.copyNeed, StallTimeout: a.after.load, Logger: a.log})
 	for id, l := range logs {
 		f := newFeeder(a, id, l)
@@ -161,32 +150,20 @@ func (a *Applier) Open(logs map[uint32]Log) error {
 		a.wg.Go(func() { f.run(a.ctx) })
 	}
 	a.wg.Go(func() { a.flusher.run(a.ctx) })
-	if a.scrubber != nil {
-		a.wg.Go(func() { a.scrubber.Run(a.ctx) })
-	}
-	if c, copies := a.fetcher.(*repair.Fetcher); copies && a.scrubber != nil {
-		a.wg.Go(func() { a.scrubber.RunKeys(a.ctx, c) })
-		a.wg.Go(func() { a.scrubber.RunGaps(a.ctx, c) })
-	}
 	return nil
 }
 
 // Close stops all goroutines and waits for them. Waiters get ErrClosed. It may be called more than once.
-func (a *Applier) Close() error {
+func (a *Applier) Close() {
 	a.mu.Lock()
 	a.cancel(ErrClosed)
 	a.mu.Unlock()
 	a.life.Lock()
 	defer a.life.Unlock()
 	a.wg.Wait()
-	if a.topics != nil {
+	if a.loader != nil {
 		a.loader.Wait()
-		a.topics.Wait()
 	}
-	if a.notes.file == nil {
-		return nil
-	}
-	return a.notes.file.Close()
 }
 
 // bump wakes the goroutines that wait on Changes.
@@ -279,9 +256,9 @@ func (a *Applier) NoteLeaderApplied(group uint32, commitIndex uint64) {
 	}
 }
 
-// Failed is closed when the applier cannot continue, for example because this build cannot read
-// a log entry. Err returns the reason. The node must stop.
-func (a *Applier) Failed() <-chan struct{} { return a.ctx.Done() }
+// Context ends with Close, or when the applier cannot continue, for example because this build cannot read a log entry. Err then
+// returns the reason, and the node must stop. The components that the applier calls use it too, so that none ends before it.
+func (a *Applier) Context() context.Context { return a.ctx }
 
 // Err returns why the applier stopped, nil while it runs.
 func (a *Applier) Err() error {
@@ -360,7 +337,5 @@ func (a *Applier) dropLane(tp fsm.TP) {
 	if l != nil {
 		l.cancel(ErrClosed)
 	}
-	if a.fetcher != nil {
-		a.fetcher.ForgetLogStart(tp)
-	}
+	a.fetcher.ForgetLogStart(tp)
 }

@@ -47,7 +47,7 @@ func TestPowerCutAfterDeleteRecordsInsideABatch(t *testing.T) {
 				if tc.copied {
 					trusting(c)
 				}
-				w.edit = func(a *Applier) {
+				w.edit = func(a *wired) {
 					quickly(a)
 					a.CopyFrom(repair.CopyConfig{Peers: &twin{w: w}, Broker: w.played, Method: 17})
 					a.ScrubWith(repair.ScrubConfig{Broker: w.played, Interval: 20 * time.Millisecond})

@@ -45,8 +45,8 @@ func (b Batch) truncatedBy(c backlog.Truncation) bool {
 // Votes are kept in memory only. A restart also disconnects all waiting clients. After it, this node responds to
 // clients about that batch only as the leader of a later term. Such a leader has either applied the truncation, or the
 // truncation was never committed.
-func (a *Applier) BatchStatus(b Batch, voteFor int32) string {
-	l := a.lane(b.TP)
+func (rb RefusedBatches) BatchStatus(b Batch, voteFor int32) string {
+	l := rb.a.lane(b.TP)
 	if l == nil {
 		return BatchUnknown
 	}
@@ -88,7 +88,7 @@ func (r batchReporter) batchStatus(b Batch, voteFor int32) string {
 // lane must have compared the broker's log end, and no copy may have reached the batch.
 func (r batchReporter) neverHad(b Batch) bool {
 	return r.progress.compared && r.copying.target > b.Offset && r.progress.maxQueued <= b.Offset &&
-		(b.Index > r.copying.completeIndex && r.f.log.Never(b.Index) || r.refusal.saved != nil && r.refusal.saved.Batch == b)
+		(b.Index > r.copying.completeIndex && r.f.log.Never(b.Index) || r.refusal.saved != nil && Batch(r.refusal.saved.Batch) == b)
 }
 
 // rememberedRefusal returns the batch that the broker refused before a restart and still does not have, or nil. If all Raft logs
@@ -96,7 +96,7 @@ func (r batchReporter) neverHad(b Batch) bool {
 // truncated.
 func (r batchReporter) rememberedRefusal() *Refusal {
 	t := r.refusal.saved
-	if t == nil || t.Details == nil || slices.ContainsFunc(r.history.truncations, t.truncatedBy) || !r.neverHad(t.Batch) {
+	if t == nil || t.Details == nil || slices.ContainsFunc(r.history.truncations, Batch(t.Batch).truncatedBy) || !r.neverHad(Batch(t.Batch)) {
 		return nil
 	}
 	return &Refusal{Group: r.f.id, TP: r.tp, Topic: r.name, Index: t.Index, Offset: t.Offset, Sequence: t.Details.Sequence,
@@ -123,8 +123,8 @@ func (r batchReporter) mayBeAcknowledged(b Batch) bool {
 }
 
 // ReleaseVote releases the truncation vote of a node that will not truncate. Once no vote is left, the lane continues.
-func (a *Applier) ReleaseVote(tp fsm.TP, to int32) {
-	if l := a.lane(tp); l != nil {
+func (rb RefusedBatches) ReleaseVote(tp fsm.TP, to int32) {
+	if l := rb.a.lane(tp); l != nil {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		delete(l.refusal.votes, to)

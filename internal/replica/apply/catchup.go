@@ -119,11 +119,6 @@ func (c catchUp) copyFromPeers(ctx context.Context, r *resume, want *fsm.Partiti
 	l := c.l
 	backoff := minBackoff
 	for r.pos < want.NextOffset {
-		if l.a.fetcher == nil {
-			l.setCopyError("there is no peer's broker to copy it from, because copying is not set up")
-			<-ctx.Done()
-			return context.Cause(ctx)
-		}
 		before := r.pos
 		failpoint.Hit(failpoint.CopyBefore)
 		err := l.a.fetcher.Fill(ctx, repairLane{l}, r.pos, r.last, want, func(base int64, b kafkawire.Batch) error {

@@ -20,7 +20,7 @@ func waitingCopy(t *testing.T) (w *world, p *twin, room chan struct{}) {
 	w.broker.wipe()
 	w.broker.start()
 	room, left := make(chan struct{}), 5
-	w.edit = func(a *Applier) {
+	w.edit = func(a *wired) {
 		quickly(a)
 		a.CopyFrom(repair.CopyConfig{Peers: p, Broker: w.local, Method: 17, Room: func(ctx context.Context, _ int64, show func(string)) error {
 			left--

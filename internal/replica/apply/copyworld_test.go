@@ -95,7 +95,7 @@ func newCopyingWorld(t *testing.T) (*world, *twin) {
 	t.Helper()
 	w := newTrustingWorld(t, 1, nil)
 	p := &twin{w: w, start: make(map[fsm.TP]int64), ends: make(map[fsm.TP]int64)}
-	w.edit = func(a *Applier) {
+	w.edit = func(a *wired) {
 		quickly(a)
 		a.CopyFrom(repair.CopyConfig{Peers: p, Broker: w.local, Method: 17})
 	}
@@ -217,7 +217,7 @@ func TestReadyLanesAnswerRequestsForCopies(t *testing.T) {
 // settings yet.
 func TestCopiesOfCompactedLogsSaySo(t *testing.T) {
 	w, p := newCopyingWorld(t)
-	w.edit = func(a *Applier) {
+	w.edit = func(a *wired) {
 		quickly(a)
 		a.CopyFrom(repair.CopyConfig{Peers: p, Broker: w.local, Method: 17})
 	}

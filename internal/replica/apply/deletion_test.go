@@ -41,7 +41,7 @@ func (b *slowSettings) DeleteRecords(ctx context.Context, topic string, partitio
 func (w *world) withSlowSettings() *slowSettings {
 	b := &slowSettings{asked: make(chan struct{}), release: make(chan struct{})}
 	edit := w.edit
-	w.edit = func(a *Applier) {
+	w.edit = func(a *wired) {
 		edit(a)
 		b.Broker, a.cfg.Broker = a.cfg.Broker, b
 	}
@@ -154,7 +154,7 @@ func TestCopyWithAHoleWaitsForItsKeys(t *testing.T) {
 	for _, verdict := range []error{nil, repair.Quarantinef("it missed a tombstone")} {
 		w := newTrustingWorld(t, 1, nil)
 		c := &judgingFetcher{&peerBroker{w: w}, make(chan struct{}, 1), make(chan error)}
-		w.edit = func(a *Applier) { quickly(a); a.fetcher = c }
+		w.edit = func(a *wired) { quickly(a); a.fetcher = c }
 		w.restart()
 		w.openWith(map[string]string{"cleanup.policy": "compact"})
 		w.send(tpA, 4)

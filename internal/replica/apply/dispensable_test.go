@@ -26,7 +26,7 @@ func TestWipedReplicaLeavesItsQuarantine(t *testing.T) {
 				w.quarantined(tp)
 			}
 			w.releaseEmpty()
-			if got := w.applier.notes.quarantines.OfTopic(1); len(got) != 1+len(more) {
+			if got := w.applier.notes.Quarantines.OfTopic(1); len(got) != 1+len(more) {
 				t.Fatalf("replicas with records were released: %v are left", got)
 			}
 			w.stop()
@@ -67,7 +67,7 @@ func TestEmptyPartitionOfAForeignTopicStays(t *testing.T) {
 		w.quarantined(tp)
 	}
 	w.releaseEmpty()
-	if q, _ := w.applier.notes.quarantines.Get(tpA); repair.CauseOf(q.Reason) != repair.CauseCorrupt {
+	if q, _ := w.applier.notes.Quarantines.Get(tpA); repair.CauseOf(q.Reason) != repair.CauseCorrupt {
 		t.Errorf("the quarantine is now %+v", q)
 	}
 }
@@ -76,7 +76,7 @@ func TestEmptyPartitionOfAForeignTopicStays(t *testing.T) {
 // the rebuilds of others.
 func TestDispensableReplicas(t *testing.T) {
 	w := newTrustingWorld(t, 1, nil)
-	w.edit = func(a *Applier) { quickly(a); a.ScrubWith(repair.ScrubConfig{Broker: w.local}) }
+	w.edit = func(a *wired) { quickly(a); a.ScrubWith(repair.ScrubConfig{Broker: w.local}) }
 	w.restart()
 	w.open(1, 1, "a", 0, 1, 2)
 	w.send(tpA, 3)
@@ -93,7 +93,7 @@ func TestDispensableReplicas(t *testing.T) {
 	w.back(tpC)
 	quarantine(tpC, repair.CauseRefused)
 	w.releaseEmpty()
-	if got := w.applier.notes.quarantines.OfTopic(1); len(got) != 3 {
+	if got := w.applier.notes.Quarantines.OfTopic(1); len(got) != 3 {
 		t.Errorf("quarantined: %v", got)
 	}
 	if got := w.applier.Dispensable(t.Context(), 1); !slices.Equal(got, []int32{1, 2}) {

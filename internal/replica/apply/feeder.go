@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -221,7 +222,7 @@ func (f *feeder) unlock() {
 	}
 	// One write for all, because a topic may have very many partitions. A crash before it leaves stale rows, which are harmless:
 	// topic ids are never reused.
-	if err := f.a.notes.forgetClosed(closed); err != nil {
+	if err := f.a.notes.Forget(closed); err != nil {
 		f.a.log.Error("cannot delete the stored state of deleted partitions: check the disk of data_dir", "error", err)
 	}
 }
@@ -276,6 +277,20 @@ func (f *feeder) dispatchCommand(index uint64, r *fsm.Result) {
 	}
 }
 
+// followCatalog deletes and creates the broker's topics after an entry of the catalog's Raft log. Both steps visit every topic, so
+// they run once for an entry, however many commands it has. f.mu is held.
+func (f *feeder) followCatalog(results []fsm.Result) {
+	applied := func(kinds ...fsm.Kind) bool {
+		return slices.ContainsFunc(results, func(r fsm.Result) bool { return r.Verdict == fsm.Done && slices.Contains(kinds, r.Kind) })
+	}
+	if applied(fsm.KindTopicClosed) {
+		f.a.topics.RemoveDeleted(f.suspension.reader, f.machine.Catalog.WasDeleted)
+	}
+	if applied(fsm.KindTopicOpened, fsm.KindTopicConfigured, fsm.KindPlaceGroup) {
+		f.a.topics.CreateCatalogTopics(f.machine.Catalog)
+	}
+}
+
 // noteGaps tells the topic keeper of the fillers that follow, so that no client gets one. f.mu is held.
 func (f *feeder) noteGaps(partitions []fsm.TP) {
 	for _, tp := range partitions {
@@ -305,9 +320,9 @@ func (f *feeder) truncate(index uint64, r *fsm.Result) {
 	}
 	c := backlog.Truncation{Index: index, Offset: r.BaseOffset, Nth: r.At.Nth, Hash: r.Truncated.Hash, Known: true, Sequence: r.Truncated.Sequence}
 	// Persist first: after a restart the truncation must be known before the broker gets later batches.
-	stored, _ := f.a.notes.truncations.Get(r.TP)
+	stored, _ := f.a.notes.Truncations.Get(r.TP)
 	if all, changed := stored.With(c); changed {
-		if err := f.a.notes.truncations.Put(r.TP, all); err != nil {
+		if err := f.a.notes.Truncations.Put(r.TP, all); err != nil {
 			f.a.log.Error("cannot store a truncation: check the disk of data_dir", "error", err)
 		}
 	}

@@ -1,16 +1,12 @@
 package apply
 
 import (
-	"context"
 	"fmt"
-	"slices"
-	"time"
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/replica/repair"
-	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 )
 
@@ -19,10 +15,10 @@ import (
 // internal/replica/repair/flat.go). The broker sees no transaction in the flat part, so its last stable offset may be higher than
 // the committed one.
 //
-// notes.flat stores the offset at which the flat part ends. Every batch that the broker was sent below this offset is the copy
+// notes.Flat stores the offset at which the flat part ends. Every batch that the broker was sent below this offset is the copy
 // producer's, and no batch above it is.
 
-// noteFlatEnd updates notes.flat before an item is sent.
+// noteFlatEnd updates notes.Flat before an item is sent.
 func (p *pipe) noteFlatEnd(it *backlog.Item) error {
 	l := p.l
 	flatEnd := l.copying.flatEnd.Load()
@@ -43,7 +39,7 @@ func (l *lane) setFlatEnd(end int64) error {
 	if end == (repairLane{l}).FlatEnd() {
 		return nil
 	}
-	if err := l.a.notes.flat.PutTogether(l.tp, uint64(end)); err != nil {
+	if err := l.a.notes.Flat.PutTogether(l.tp, uint64(end)); err != nil {
 		return fmt.Errorf("store where a flat copy ends (check the disk of data_dir): %w", err)
 	}
 	l.copying.flatEnd.Store(end)
@@ -81,49 +77,5 @@ func (r repairLane) read(fn func(*fsm.Partition)) {
 	defer f.mu.Unlock()
 	if f.machine != nil && f.machine.Partitions[r.l.tp] != nil {
 		fn(f.machine.Partitions[r.l.tp])
-	}
-}
-
-// Transactions reports whether a partition's log has had transactions, and where the flat part of the
-// local broker's copy ends. Any goroutine may call it after Open.
-func (a *Applier) Transactions(tp fsm.TP) (had bool, flatEnd int64) {
-	l := a.lane(tp)
-	if l == nil {
-		return false, 0
-	}
-	return repairLane{l}.HadTransactions(), repairLane{l}.FlatEnd()
-}
-
-// MayHaveFillers reports whether the local broker's copy of a topic may have fillers above its log start.
-func (a *Applier) MayHaveFillers(topic uint64) bool { return a.topics.MayHaveFillers(topic) }
-
-// AwaitMarkers returns when the local broker has every marker that was committed before the call, and no transaction is open in
-// its partitions. away selects the Raft groups to skip, which this node does not host. Any goroutine may call it after Open.
-func (a *Applier) AwaitMarkers(ctx context.Context, away func(group uint32) bool) error {
-	type awaited struct {
-		repairLane
-		since repair.Moment
-	}
-	var all []awaited
-	for _, p := range (scrubHost{a}).Partitions() {
-		if r := p.(repairLane); !away(r.l.f.id) {
-			all = append(all, awaited{r, r.Now()})
-		}
-	}
-	for {
-		all = slices.DeleteFunc(all, func(w awaited) bool {
-			if !w.ReadUpTo(w.since) {
-				return false
-			}
-			s := w.Stability() // zero if the topic was deleted
-			return s.End == 0 || !w.HadTransactions() || s.Stable == s.End && w.l.ready(s.End)
-		})
-		if len(all) == 0 {
-			return nil
-		}
-		if !watch.Pause(ctx, 50*time.Millisecond) {
-			return fmt.Errorf("the broker may be missing transaction markers of %s/%d and of %d other partitions; lockstep status says why: %w",
-				all[0].Topic(), all[0].TP().Partition, len(all)-1, context.Cause(ctx))
-		}
 	}
 }

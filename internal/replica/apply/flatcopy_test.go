@@ -30,7 +30,7 @@ func (p aheadTwin) Call(ctx context.Context, node int32, method uint8, payload [
 func newFlatWorld(t *testing.T, config map[string]string) (*world, *twin) {
 	w := newPlayedWorld(t, func(_ *world, c *Config) { trusting(c) })
 	p := &twin{w: w, start: map[fsm.TP]int64{}}
-	w.edit = func(a *Applier) {
+	w.edit = func(a *wired) {
 		quickly(a)
 		a.after.excess = 0
 		a.CopyFrom(repair.CopyConfig{Peers: aheadTwin{p}, Broker: w.played, Method: 17, Alone: func() bool { return true }})

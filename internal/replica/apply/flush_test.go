@@ -28,7 +28,7 @@ func (g *gatedFlush) sync([]string) error {
 func flushingWorld(t *testing.T) (*world, *gatedFlush) {
 	g := newGatedFlush()
 	w := &world{}
-	w.edit = func(a *Applier) {
+	w.edit = func(a *wired) {
 		quickly(a)
 		a.flusher.sync = g.sync
 	}
@@ -110,7 +110,7 @@ func TestFlushFails(t *testing.T) {
 // The metric shows a failed flush until one succeeds.
 func TestFailedFlushShowsUntilOneSucceeds(t *testing.T) {
 	t.Parallel()
-	a := New(Config{Logger: hclog.NewNullLogger()})
+	a := wire(Config{Logger: hclog.NewNullLogger()})
 	for i, err := range []error{nil, errors.New("no such directory"), nil, errors.New("no such directory"), errors.New("none again")} {
 		a.flusher.flushed(err)
 		if m := a.Metrics(); m.Unflushed != (err != nil) {
@@ -124,7 +124,7 @@ func TestWhatIsHealedBesideClientsIsFlushedAtOnce(t *testing.T) {
 	t.Parallel()
 	for _, clients := range []bool{true, false} {
 		g, w := newGatedFlush(), &world{}
-		w.edit = func(a *Applier) { a.flusher.sync, a.flusher.gap = g.sync, time.Hour }
+		w.edit = func(a *wired) { a.flusher.sync, a.flusher.gap = g.sync, time.Hour }
 		w.setUp(t, 1, func(c *Config) {
 			if c.LogDirs = []string{"/where/the/broker/writes"}; clients {
 				c.Refills = throttle.New().Writes

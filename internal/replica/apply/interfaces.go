@@ -8,8 +8,11 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
+	"lockstep/internal/replica/apply/loading"
 	"lockstep/internal/replica/apply/topics"
+	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/watch"
+	"lockstep/kafkawire"
 )
 
 // Session is one connection to the local broker for appends. The broker executes the appends of
@@ -37,6 +40,23 @@ type Broker interface {
 	ProducerExpiry() time.Duration
 	// LogDirs returns the broker's log directories as the broker sees them.
 	LogDirs(ctx context.Context, topic string, partitions int32) ([]broker.LogDir, error)
+}
+
+// Fetcher reads other nodes' brokers, and compares the local one with them. repair.Fetcher describes the methods.
+type Fetcher interface {
+	loading.Fetcher
+	Fill(ctx context.Context, p repair.CopyTarget, from int64, last kafkawire.Batch, want *fsm.Partition, push func(base int64, b kafkawire.Batch) error) error
+	BeginReplay(p repair.CopyTarget, from int64, want *fsm.Partition) *repair.Replay
+
+	ForgetLogStart(tp fsm.TP)
+	StartsAboveZero(tp fsm.TP) bool
+	RestoreLogStart(ctx context.Context, p repair.Partition, committed, start, end int64) (int64, error)
+
+	FirstRecord(ctx context.Context, p repair.Partition, from, to int64) (offset int64, found bool, err error)
+	CompareLog(ctx context.Context, scrub *repair.Scrubber, p repair.ScrubTarget) error
+	ProveKeys(ctx context.Context, p repair.CopyTarget) error
+	Examine(ctx context.Context, p repair.ScrubTarget, cause repair.Cause)
+	Salvage(tp fsm.TP) *repair.Salvage
 }
 
 // Log is one group's committed log. Any goroutine may call its methods. Checkpoint,

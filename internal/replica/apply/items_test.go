@@ -15,7 +15,7 @@ func TestEveryKindOfItem(t *testing.T) {
 	t.Parallel()
 	samples.EachKind(t, tpA, func(t *testing.T, _ partlog.Kind, cmds []fsm.Command) {
 		w := newPlayedWorld(t, func(w *world, _ *Config) {
-			w.edit = func(a *Applier) { a.ScrubWith(repair.ScrubConfig{Broker: w.played, Interval: 100 * time.Millisecond}) }
+			w.edit = func(a *wired) { a.ScrubWith(repair.ScrubConfig{Broker: w.played, Interval: 100 * time.Millisecond}) }
 		})
 		w.openWith(nil)
 		for range 2 {

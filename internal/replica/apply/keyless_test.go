@@ -157,7 +157,7 @@ func TestCompactionMarkStays(t *testing.T) {
 	}
 	w.scrubbed()
 	open := w.applier.topics.Opened(1)
-	if w.applier.Compacted(1) {
+	if w.applier.topics.Compacted(1) {
 		t.Fatal("a new topic counts as compacted")
 	}
 	if err := w.applier.topics.NoteCompacted(open); err != nil {
@@ -173,8 +173,8 @@ func TestCompactionMarkStays(t *testing.T) {
 	})
 	for range 2 {
 		w.scrubbed()
-		if s := w.applier.Scrub(); s.Findings > 0 || !w.applier.Ready(tpA, 8) || !w.applier.Compacted(1) {
-			t.Fatalf("%+v, compacted %v", s, w.applier.Compacted(1))
+		if s := w.applier.Scrub(); s.Findings > 0 || !w.applier.Ready(tpA, 8) || !w.applier.topics.Compacted(1) {
+			t.Fatalf("%+v, compacted %v", s, w.applier.topics.Compacted(1))
 		}
 		w.restart()
 	}

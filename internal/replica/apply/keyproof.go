@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 
-	"lockstep/fsm"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/watch"
 )
@@ -15,35 +14,35 @@ import (
 
 // keyComparison is the state of a lane's comparison of keys with a peer. The lane's mu guards it.
 type keyComparison struct {
-	due     bool   // persisted in notes.uncomparedKeys
+	due     bool   // persisted in notes.UncomparedKeys
 	gaps    uint64 // counts the gaps; a comparison is void if it began before the newest gap
 	running bool
 }
 
 // noteGap schedules the comparison. It is called before copied batches after an offset gap are appended.
 func (l *lane) noteGap() error {
-	l.a.notes.keysMu.Lock()
-	defer l.a.notes.keysMu.Unlock()
+	l.a.keysMu.Lock()
+	defer l.a.keysMu.Unlock()
 	l.mu.Lock()
 	l.copying.keys.due = true
 	l.copying.keys.gaps++
 	watch.Signal(l.requests.wake)
 	l.mu.Unlock()
-	if l.a.notes.uncomparedKeys.Has(l.tp) {
+	if l.a.notes.UncomparedKeys.Has(l.tp) {
 		return nil
 	}
-	return l.a.notes.uncomparedKeys.Put(l.tp, struct{}{})
+	return l.a.notes.UncomparedKeys.Put(l.tp, struct{}{})
 }
 
 // forgetGaps cancels the comparison, because the broker has other files now.
 func (l *lane) forgetGaps() error {
-	l.a.notes.keysMu.Lock()
-	defer l.a.notes.keysMu.Unlock()
+	l.a.keysMu.Lock()
+	defer l.a.keysMu.Unlock()
 
 	l.mu.Lock()
 	l.copying.keys.due = false
 	l.mu.Unlock()
-	return l.a.notes.uncomparedKeys.Delete(l.tp)
+	return l.a.notes.UncomparedKeys.Delete(l.tp)
 }
 
 // startKeyComparison compares the keys in the background, if a comparison is due and the copy is complete. Appends continue
@@ -52,7 +51,7 @@ func startKeyComparison(ctx context.Context, l *lane) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	k := &l.copying.keys
-	if !k.due || k.running || l.progress.acked < l.copying.target || l.copying.load != nil || l.a.fetcher == nil {
+	if !k.due || k.running || l.progress.acked < l.copying.target || l.copying.load != nil {
 		return
 	}
 	k.running = true
@@ -69,8 +68,8 @@ func startKeyComparison(ctx context.Context, l *lane) {
 }
 
 func (l *lane) endKeyComparison(gaps uint64, matched bool) error {
-	l.a.notes.keysMu.Lock()
-	defer l.a.notes.keysMu.Unlock()
+	l.a.keysMu.Lock()
+	defer l.a.keysMu.Unlock()
 	l.mu.Lock()
 	k := &l.copying.keys
 	matched = matched && k.gaps == gaps
@@ -80,15 +79,5 @@ func (l *lane) endKeyComparison(gaps uint64, matched bool) error {
 	if !matched {
 		return nil
 	}
-	return l.a.notes.uncomparedKeys.Delete(l.tp)
-}
-
-// CompareKeys returns how the last values of a partition's keys differ between the local broker and
-// another node's, nil if they do not. Any goroutine may call it after Open.
-func (a *Applier) CompareKeys(ctx context.Context, tp fsm.TP, node int32) (*repair.KeyDifference, error) {
-	l := a.lane(tp)
-	if l == nil || a.fetcher == nil {
-		return nil, ErrNotOpen
-	}
-	return a.fetcher.CompareKeys(ctx, repairLane{l}, node)
+	return l.a.notes.UncomparedKeys.Delete(l.tp)
 }

@@ -100,15 +100,15 @@ func newLane(f *feeder, tp fsm.TP, o *fsm.Open, index uint64, part *fsm.Partitio
 		progress: laneProgress{oldest: max(index, 1)}, copying: laneCopy{startIndex: index}, quarantine: laneQuarantine{over: make(chan struct{}, 1)}}
 	l.ctx, l.cancel = context.WithCancelCause(f.a.ctx)
 	l.clients.tail.Group = &f.load
-	l.copying.trust = repair.NewReplicaTrust(tp, repair.TrustStore{Independent: f.a.notes.independent, Conflicts: f.a.notes.conflicts})
-	q, _ := f.a.notes.quarantines.Get(tp)
+	l.copying.trust = repair.NewReplicaTrust(tp, repair.TrustStore{Independent: f.a.notes.Independent, Conflicts: f.a.notes.Conflicts})
+	q, _ := f.a.notes.Quarantines.Get(tp)
 	l.quarantine.pending = q.Reason
-	l.history.truncations, _ = f.a.notes.truncations.Get(tp)
-	l.copying.completeIndex, _ = f.a.notes.copied.Get(tp)
-	flatEnd, _ := f.a.notes.flat.Get(tp)
+	l.history.truncations, _ = f.a.notes.Truncations.Get(tp)
+	l.copying.completeIndex, _ = f.a.notes.Copied.Get(tp)
+	flatEnd, _ := f.a.notes.Flat.Get(tp)
 	l.copying.flatEnd.Store(int64(flatEnd))
-	l.copying.keys.due = f.a.notes.uncomparedKeys.Has(tp)
-	l.refusal.saved, _ = f.a.notes.refusals.Get(tp)
+	l.copying.keys.due = f.a.notes.UncomparedKeys.Has(tp)
+	l.refusal.saved, _ = f.a.notes.Refusals.Get(tp)
 	if part == nil && o.Adopted != nil {
 		part = o.AdoptedState(tp, f.machine.Recovery)
 		l.adopted.state = part

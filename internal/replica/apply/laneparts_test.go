@@ -213,14 +213,14 @@ func TestLaneRestoresTheCommittedLogStart(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	a := New(Config{DataDir: t.TempDir(), Logger: hclog.NewNullLogger()})
+	a := wire(Config{DataDir: t.TempDir(), Logger: hclog.NewNullLogger()})
 	if err := a.Open(nil); err != nil {
 		t.Fatal(err)
 	}
 	defer a.Close()
 	c := &recordingFetcher{}
 	a.fetcher = c
-	l := newLane(newFeeder(a, 1, &memLog{group: 1, base: g.Encode()}), tpA, g.Topics[1], 3, g.Partitions[tpA])
+	l := newLane(newFeeder(a.Applier, 1, &memLog{group: 1, base: g.Encode()}), tpA, g.Topics[1], 3, g.Partitions[tpA])
 	if _, err := (&connection{p: &pipe{l: l}}).restoreLogStart(t.Context(), 0, 20); err != nil || c.committed != 9 {
 		t.Errorf("committed log start %d, %v", c.committed, err)
 	}

@@ -42,8 +42,8 @@ func column(table string, n int) map[string][]string {
 
 // flags returns a lane's state, and its flags by their names on the page.
 func (l *lane) flags() (State, map[string]bool) {
-	stored, _ := l.a.notes.returned.Get(l.tp)
-	uncomparedKeys := l.a.notes.uncomparedKeys.Has(l.tp)
+	stored, _ := l.a.notes.Returned.Get(l.tp)
+	uncomparedKeys := l.a.notes.UncomparedKeys.Has(l.tp)
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -98,7 +98,7 @@ func (w *world) wantLegalLanes() {
 	}
 
 	timeout := time.After(testWait)
-	for _, p := range (scrubHost{w.applier}).Partitions() {
+	for _, p := range w.applier.Replicas.Partitions() {
 		l := p.(repairLane).l
 		for why := rules.violation(l.flags()); why != "" && w.applier.ctx.Err() == nil; why = rules.violation(l.flags()) {
 			select {

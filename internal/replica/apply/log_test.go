@@ -328,7 +328,7 @@ func TestUnreadableEntryStopsTheApplier(t *testing.T) {
 	}
 	index := w.logs[1].add([]byte{9, 9})
 	w.logs[1].applied.Set(index)
-	<-w.applier.Failed()
+	<-w.applier.Context().Done()
 	if err := w.applier.Err(); !errors.Is(err, fsm.ErrUnknownCommand) {
 		t.Errorf("got %v", err)
 	}

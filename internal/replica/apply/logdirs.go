@@ -25,7 +25,7 @@ const (
 func (a *Applier) findLogDirs(ctx context.Context) []string {
 	ctx, cancel := context.WithTimeout(ctx, findLimit)
 	defer cancel()
-	for _, t := range a.topics.Newest(maxSearchedTopics) {
+	for _, t := range a.topics.BoundTopics(maxSearchedTopics) {
 		b, _ := a.topics.Binding(t.ID)
 		info, err := a.cfg.Broker.Topic(ctx, b.Name)
 		if err != nil || info.UUID != b.UUID {
@@ -53,7 +53,7 @@ func (a *Applier) foreignLogDirs(ctx context.Context, configured []string, were 
 	ctx, cancel := context.WithTimeout(ctx, findLimit)
 	defer cancel()
 	look := func() bool {
-		for _, t := range a.topics.Newest(maxSearchedTopics) {
+		for _, t := range a.topics.BoundTopics(maxSearchedTopics) {
 			b, _ := a.topics.Binding(t.ID)
 			info, err := a.cfg.Broker.Topic(ctx, b.Name)
 			if err != nil {

@@ -44,7 +44,7 @@ func TestLogDirsAreFound(t *testing.T) {
 			})
 			synced := make(chan []string, 100)
 			w.stop()
-			w.edit = func(a *Applier) {
+			w.edit = func(a *wired) {
 				a.flusher.sync = func(dirs []string) error { synced <- dirs; return nil }
 			}
 			w.start()
@@ -79,7 +79,7 @@ func TestLogDirsAreFound(t *testing.T) {
 			}
 			w.await("the log is trusted", func() bool { return len(w.logs[1].trusts()) > 0 })
 
-			stale := newFlusher(w.applier)
+			stale := newFlusher(w.applier.Applier)
 			stale.dirs, stale.sync = []string{t.TempDir()}, func([]string) error { return nil }
 			stale.flush(time.Now())
 			if err := <-stale.done; !errors.Is(err, errForeignDirs) {
@@ -90,7 +90,7 @@ func TestLogDirsAreFound(t *testing.T) {
 			if err := os.WriteFile(filepath.Join(part, "partition.metadata"), []byte("version: 0\n"), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			fl := newFlusher(w.applier)
+			fl := newFlusher(w.applier.Applier)
 			fl.dirs, fl.searchedAt, fl.sync = got, time.Now(), func([]string) error { return nil }
 			fl.flush(time.Now())
 			fl.flushed(<-fl.done)
@@ -103,7 +103,7 @@ func TestLogDirsAreFound(t *testing.T) {
 
 // A failure that lasts must let batches grow old, or the Raft log would never be trimmed.
 func TestOnlyTheFirstFailedFlushResetsTheAge(t *testing.T) {
-	a := New(Config{Logger: hclog.NewNullLogger()})
+	a := wire(Config{Logger: hclog.NewNullLogger()})
 	f := new(feeder)
 	a.feeders = map[uint32]*feeder{1: f}
 	a.flusher.flushed(errForeignDirs)

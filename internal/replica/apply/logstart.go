@@ -2,8 +2,8 @@ package apply
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"slices"
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
@@ -63,11 +63,17 @@ func (l *lane) noteBrokerStart(start int64, connecting bool) {
 	}
 }
 
+// LogStarts is what retention needs to know about the log start offsets on the broker. Any goroutine may call its methods after Open.
+type LogStarts struct{ a *Applier }
+
+// LogStarts returns that part of the applier.
+func (a *Applier) LogStarts() LogStarts { return LogStarts{a} }
+
 // StartsAhead returns the partitions whose broker has deleted records by itself, with its log start. A partition is listed until
 // AcceptStart, QuarantineStart, or a commit of that offset. Any goroutine may call it after Open.
-func (a *Applier) StartsAhead() map[fsm.TP]int64 {
+func (ls LogStarts) StartsAhead() map[fsm.TP]int64 {
 	out := make(map[fsm.TP]int64)
-	for _, f := range a.feeders {
+	for _, f := range ls.a.feeders {
 		f.mu.Lock()
 		for tp, l := range f.lanes {
 			l.mu.Lock()
@@ -82,20 +88,20 @@ func (a *Applier) StartsAhead() map[fsm.TP]int64 {
 }
 
 // AcceptStart lets a partition of StartsAhead be served as it is.
-func (a *Applier) AcceptStart(tp fsm.TP) {
-	if l := a.lane(tp); l != nil {
+func (ls LogStarts) AcceptStart(tp fsm.TP) {
+	if l := ls.a.lane(tp); l != nil {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if l.start.inDoubt() {
-			a.bump()
+			ls.a.bump()
 		}
 		l.start.ahead = 0
 	}
 }
 
 // QuarantineStart quarantines a partition of StartsAhead, unless its log start has changed.
-func (a *Applier) QuarantineStart(tp fsm.TP, start int64, reason string) {
-	l := a.lane(tp)
+func (ls LogStarts) QuarantineStart(tp fsm.TP, start int64, reason string) {
+	l := ls.a.lane(tp)
 	if l == nil {
 		return
 	}
@@ -107,22 +113,19 @@ func (a *Applier) QuarantineStart(tp fsm.TP, start int64, reason string) {
 	}
 }
 
-// PeerLog returns where a partition's log starts on another node's broker, and some of its batches from
-// an offset on. Any goroutine may call it after Open.
-func (a *Applier) PeerLog(ctx context.Context, node int32, tp fsm.TP, from int64, maxBytes int32) (start int64, batches []byte, err error) {
-	if a.fetcher == nil {
-		return 0, nil, errors.New("copying is not set up on this node")
-	}
-	return a.fetcher.Peek(ctx, node, tp, from, maxBytes)
+// Emptied reports whether a topic's replicas are idle, and all their records are below the committed log start offsets.
+func (ls LogStarts) Emptied(topic uint64) bool {
+	return !slices.ContainsFunc(ls.a.lanesOf(topic), func(l *lane) bool {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		return !l.serves() || l.queue.Load.Batches > 0 || l.progress.acked > l.start.want
+	})
 }
 
 // restoreLogStart raises the broker's log start to the committed one, and past the fillers that begin a copied log. start and
 // end are the broker's; the result is the new log start.
 func (conn *connection) restoreLogStart(ctx context.Context, start, end int64) (int64, error) {
 	l := conn.p.l
-	if l.a.fetcher == nil {
-		return start, nil
-	}
 	var committed int64
 	if g, err := l.f.checkpoint(); err == nil && g.Partitions[l.tp] != nil {
 		committed = g.Partitions[l.tp].LogStart
@@ -172,8 +175,8 @@ func (p *pipe) deleteRecords(ctx context.Context) error {
 // WhenStarted calls fn once, when the local broker's log of a partition starts at offset or
 // above, or with the error that prevents it. The committed log start must have reached offset.
 // Any goroutine may call fn, also this one, so fn must not block.
-func (a *Applier) WhenStarted(tp fsm.TP, offset int64, fn func(error)) {
-	l := a.lane(tp)
+func (ls LogStarts) WhenStarted(tp fsm.TP, offset int64, fn func(error)) {
+	l := ls.a.lane(tp)
 	if l == nil {
 		fn(ErrNotOpen)
 		return

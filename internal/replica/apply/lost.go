@@ -2,20 +2,17 @@ package apply
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
 
 	"lockstep/fsm"
-	"lockstep/internal/broker"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/watch"
 )
 
 // A node that was declared lost may return with records whose loss an operator accepted (lockstep accept-loss). The other
-// replicas have an offset gap there, so this replica is quarantined. It may be the only copy of those records: see GivenUp.
+// replicas have an offset gap there, so this replica is quarantined. It may be the only copy of those records: see rebuild.Rebuilder.GivenUp.
 
 // lostRanges are the offset ranges that the catalog records as lost.
 type lostRanges struct {
@@ -47,8 +44,9 @@ func (a *Applier) ReadLost(read func() fsm.LostRanges) {
 	a.flusher.nudge() // a quarantined lane may have kept these offsets
 }
 
-// Gaps says where the local broker's log of a partition may have offset gaps. Any goroutine may call it after Open.
-func (a *Applier) Gaps(tp fsm.TP) repair.Gaps {
+// Gaps says where the local broker's log of a partition may have offset gaps.
+func (r Replicas) Gaps(tp fsm.TP) repair.Gaps {
+	a := r.a
 	h := repair.Gaps{Some: a.topics.Compacted(tp.Topic), Lost: a.lost.get().Of(tp)}
 	if h.Anywhere = h.Some && !a.topics.OnlyLost(tp.Topic); h.Anywhere {
 		h.Growing, _ = a.topics.CompactsNow(tp.Topic)
@@ -57,7 +55,7 @@ func (a *Applier) Gaps(tp fsm.TP) repair.Gaps {
 }
 
 func (r repairLane) Gaps() repair.Gaps {
-	h := r.l.a.Gaps(r.l.tp)
+	h := r.l.a.Replicas().Gaps(r.l.tp)
 	h.AdoptedEnd, h.SourceGapsEnd = r.l.adopted.end, r.l.adopted.gapsEnd
 	return h
 }
@@ -93,45 +91,22 @@ func (conn *connection) checkLost(ctx context.Context) error {
 
 // firstRecord returns the offset of the first record in [from, to) that clients could see.
 func (l *lane) firstRecord(ctx context.Context, from, to int64) (offset int64, found bool, err error) {
-	if from >= to || l.a.fetcher == nil {
+	if from >= to {
 		return 0, false, nil
 	}
-	l.mu.Lock()
-	from = max(from, l.start.want)
-	l.mu.Unlock()
-	return l.a.fetcher.FirstRecord(ctx, repairLane{l}, from, to)
+	return l.a.fetcher.FirstRecord(ctx, repairLane{l}, max(from, repairLane{l}.Standing().LogStart), to)
 }
 
-// GivenUp reports whether the local broker has records in any of the ranges, regardless of the quarantine reason. Any goroutine
-// may call it after Open.
-func (a *Applier) GivenUp(ctx context.Context, ranges fsm.LostRanges) (bool, error) {
-	for _, lost := range ranges {
-		l := a.lane(lost.TP)
-		if l == nil {
-			continue
+func (r repairLane) MayRewriteLost() (bool, error) {
+	l := r.l
+	for _, lost := range l.a.lost.get().Of(l.tp) {
+		checkpoint, err := l.f.checkpoint()
+		if err != nil {
+			return false, err
 		}
-		if _, found, err := l.firstRecord(ctx, lost.From, lost.To); found || err != nil && !errors.Is(err, broker.ErrNoTopic) {
-			return found, err
+		if p := checkpoint.Partitions[l.tp]; p == nil || p.NextOffset < lost.To || l.f.spool.BytesAbove(l.tp, lost.From) > 0 {
+			return true, nil
 		}
 	}
 	return false, nil
-}
-
-// checkpointsPassLost returns an error as long as this node's Raft log or spool still has records whose loss was accepted. A
-// rebuild must wait, or it would write those records into the new replica.
-func (a *Applier) checkpointsPassLost(topic uint64) error {
-	for _, lost := range a.lost.get().OfTopic(topic) {
-		l := a.lane(lost.TP)
-		if l == nil || !l.isQuarantined() { // only a quarantined partition lets the checkpoint pass its lost offsets
-			continue
-		}
-		checkpoint, err := l.f.checkpoint()
-		if err != nil {
-			return err
-		}
-		if p := checkpoint.Partitions[lost.TP]; p == nil || p.NextOffset < lost.To || l.f.spool.BytesAbove(lost.TP, lost.From) > 0 {
-			return fmt.Errorf("this node's next checkpoint must first pass the lost offsets of partition %d", lost.TP.Partition)
-		}
-	}
-	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/apply/backlog"
+	"lockstep/internal/replica/apply/notes"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/failpoint"
 	"lockstep/internal/sys/watch"
@@ -37,15 +38,9 @@ const (
 	endCheckAfter = time.Second
 )
 
-// storedAttempt is the persisted number of the newest retry that the broker may have received for a marker.
-type storedAttempt struct {
-	partlog.Writer
-	Attempt int `json:"attempt"`
-}
-
 // markerAttempts is the retry state of a partition's newest marker.
 type markerAttempts struct {
-	storedAttempt
+	newest    notes.Attempt
 	spent     bool        // the broker may still write this attempt, so it must not be reused
 	inFlight  bool        // the next response is the marker's
 	fenced    int         // how often the broker rejected it as fenced
@@ -55,7 +50,7 @@ type markerAttempts struct {
 
 // inDoubt reports whether an item is a marker that the broker may still write from an earlier request.
 func (m *markerAttempts) inDoubt(it *backlog.Item) bool {
-	if it.Kind == partlog.Marker && it.Writer() == m.Writer {
+	if it.Kind == partlog.Marker && it.Writer() == m.newest.Writer {
 		return m.spent
 	}
 	return it.Kind == partlog.Marker && !m.pastStart
@@ -95,26 +90,26 @@ func (p *pipe) sendMarker(conn *connection, it *backlog.Item) error {
 // nextAttempt returns an attempt number that cannot be in flight. A number above 0 is persisted first.
 func (p *pipe) nextAttempt(it *backlog.Item) (int, error) {
 	l, m := p.l, &p.markers
-	if w := it.Writer(); w != m.Writer {
-		m.storedAttempt, m.spent, m.fenced = storedAttempt{Writer: w}, m.inDoubt(it), 0
-		if stored, _ := l.a.notes.attempts.Get(l.tp); stored.Writer == w {
-			m.storedAttempt, m.spent = stored, true
+	if w := it.Writer(); w != m.newest.Writer {
+		m.newest, m.spent, m.fenced = notes.Attempt{Writer: w}, m.inDoubt(it), 0
+		if stored, _ := l.a.notes.Attempts.Get(l.tp); stored.Writer == w {
+			m.newest, m.spent = stored, true
 		}
 	}
 	if !m.spent {
-		return m.Attempt, nil
+		return m.newest.Attempt, nil
 	}
-	next := storedAttempt{m.Writer, m.Attempt + 1}
+	next := notes.Attempt{Writer: m.newest.Writer, Attempt: m.newest.Attempt + 1}
 	if next.Attempt >= partlog.MarkerAttempts {
 		return 0, repair.CauseRefused.Errorf("the marker for offset %d got no response in all %d attempts, and another could be written twice: check the broker's own log",
 			it.Base, partlog.MarkerAttempts)
 	}
 	failpoint.Hit(failpoint.AttemptBefore)
-	if err := l.a.notes.attempts.PutTogether(l.tp, next); err != nil {
+	if err := l.a.notes.Attempts.PutTogether(l.tp, next); err != nil {
 		return 0, fmt.Errorf("store a marker's attempt (check the disk of data_dir): %w", err)
 	}
 	failpoint.Hit(failpoint.AttemptAfter)
-	m.storedAttempt, m.spent = next, false
+	m.newest, m.spent = next, false
 	return next.Attempt, nil
 }
 
@@ -167,11 +162,11 @@ func (conn *connection) checkEnd(ctx context.Context) error {
 func (p *pipe) renewAttempts() {
 	l := p.l
 	p.markers.fenced, p.wrongStable = 0, nil
-	if stored, _ := l.a.notes.attempts.Get(l.tp); stored.Attempt < partlog.MarkerAttempts-1 {
+	if stored, _ := l.a.notes.Attempts.Get(l.tp); stored.Attempt < partlog.MarkerAttempts-1 {
 		return
 	}
 	p.markers = markerAttempts{}
-	if err := l.a.notes.attempts.Delete(l.tp); err != nil {
+	if err := l.a.notes.Attempts.Delete(l.tp); err != nil {
 		l.a.log.Error("cannot delete the attempts of a marker: check the disk of data_dir", "error", err)
 	}
 }

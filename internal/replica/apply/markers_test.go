@@ -12,6 +12,7 @@ import (
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/replica/apply/stale"
+	"lockstep/internal/replica/rebuild"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/samples"
 )
@@ -146,7 +147,7 @@ func TestAttemptsAreUsedUp(t *testing.T) {
 	w.endTransaction(1)
 	w.wantQuarantine(tpA, "no response in all 7 attempts")
 	w.wantAttempts(0, 1, 2, 3, 4, 5, 6)
-	if err := w.applier.Rebuild(t.Context(), 1, RebuildOptions{}); err != nil {
+	if err := w.applier.Rebuild(t.Context(), 1, rebuild.Options{}); err != nil {
 		t.Fatal(err)
 	}
 	w.await("it is back", func() bool { return w.applier.Ready(tpA, w.end(tpA)) })
@@ -292,7 +293,7 @@ func TestTransactionIsPipelined(t *testing.T) {
 	old := backlog.Item{Item: partlog.Position{}.PlaceIn(partlog.NewWriter(1), 0, makeBatchAt(1, 9, 1, 5)), MaxMs: 5}
 	w := newPlayedWorld(t, nil)
 	sess, _ := w.played.Session(t.Context())
-	p := &pipe{l: &lane{a: w.applier}, last: &old, pending: []backlog.Item{old, old}, sent: 1}
+	p := &pipe{l: &lane{a: w.applier.Applier}, last: &old, pending: []backlog.Item{old, old}, sent: 1}
 	if !p.canPipeline(&connection{sess: sess, success: true}, w.applier.feeders[1].now().At) {
 		t.Error("the second batch of a transaction waits for the first one's answer")
 	}

@@ -1,6 +1,10 @@
 package apply
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"lockstep/internal/replica/repair"
+)
 
 // Path is the way in which a replica recovers. The values are metric labels.
 type Path string
@@ -37,15 +41,16 @@ type counts struct {
 // lockstep_broker_flush_errors_total. Unflushed is not exported: lockstep status reports it.
 type Metrics struct {
 	Recoveries  map[Path]uint64 // how often a partition or a group took each path
-	Flushes     uint64          // flushes of the broker's log directories
-	FlushErrors uint64          // failed flushes
-	Unflushed   bool            // the newest flush failed; not a counter
+	Quarantines map[repair.Cause]uint64
+	Flushes     uint64 // flushes of the broker's log directories
+	FlushErrors uint64 // failed flushes
+	Unflushed   bool   // the newest flush failed; not a counter
 }
 
 // Metrics returns the counters. Any goroutine may call it.
 func (a *Applier) Metrics() Metrics {
 	m := Metrics{Recoveries: make(map[Path]uint64), Flushes: a.counts.flushes.Load(), FlushErrors: a.counts.flushErrors.Load(),
-		Unflushed: a.counts.unflushed.Load()}
+		Unflushed: a.counts.unflushed.Load(), Quarantines: a.notes.QuarantineCounts()}
 	for i, p := range Paths() {
 		m.Recoveries[p] = a.counts.paths[i].Load()
 	}

@@ -10,6 +10,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"lockstep/internal/replica/apply/backlog"
+	"lockstep/internal/replica/apply/notes"
 	"lockstep/internal/replica/apply/store"
 	"lockstep/internal/replica/apply/topics"
 	"lockstep/internal/sys/watch"
@@ -50,10 +51,10 @@ func TestAckWaitsUntilTheStoredRefusalIsDeleted(t *testing.T) {
 	w := newWorld(t, 1, nil)
 	w.open(1, 1, "a", 0)
 	r, cure := w.poison(tpA, 0)
-	w.await("the refusal is stored", func() bool { return w.applier.notes.refusals.Has(tpA) })
+	w.await("the refusal is stored", func() bool { return w.applier.notes.Refusals.Has(tpA) })
 	told := make(chan error, 1)
 	w.applier.WhenVisible(tpA, r.Offset+1, func(err error) { told <- err })
-	if err := w.applier.notes.file.Close(); err != nil {
+	if err := w.applier.notes.File.Close(); err != nil {
 		t.Fatal(err)
 	}
 	cure()
@@ -74,10 +75,10 @@ func TestNotesOfClosedPartitionsAreDeletedInOneWrite(t *testing.T) {
 	w.open(1, 1, "a", parts...)
 	w.settled()
 	for _, tp := range w.partitions() {
-		if err := w.applier.notes.copied.PutTogether(tp, 1); err != nil {
+		if err := w.applier.notes.Copied.PutTogether(tp, 1); err != nil {
 			t.Fatal(err)
 		}
-		if err := w.applier.notes.refusals.Put(tp, &storedRefusal{Batch: Batch{TP: tp, Index: 1}}); err != nil {
+		if err := w.applier.notes.Refusals.Put(tp, &notes.Refusal{Batch: notes.Batch{TP: tp, Index: 1}}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -88,7 +89,7 @@ func TestNotesOfClosedPartitionsAreDeletedInOneWrite(t *testing.T) {
 	w.closeTopic(1, 1)
 	w.await("all are forgotten", func() bool {
 		for _, tp := range closed {
-			if w.applier.notes.copied.Has(tp) || w.applier.notes.refusals.Has(tp) {
+			if w.applier.notes.Copied.Has(tp) || w.applier.notes.Refusals.Has(tp) {
 				return false
 			}
 		}
@@ -143,19 +144,19 @@ func TestNotesOfFormatVersion1(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	a := New(Config{DataDir: dir, Logger: hclog.NewNullLogger()})
+	a := wire(Config{DataDir: dir, Logger: hclog.NewNullLogger()})
 	if err := errors.Join(db.Close(), a.Open(nil)); err != nil {
 		t.Fatal(err)
 	}
 	defer a.Close()
 	binding, _ := a.topics.Binding(1)
-	cuts, _ := a.notes.truncations.Get(tpA)
-	refused, _ := a.notes.refusals.Get(tpA)
-	copied, _ := a.notes.copied.Get(tpA)
-	quarantine, _ := a.notes.quarantines.Get(tpA)
-	got := []any{binding, a.Compacted(1), cuts, refused, copied, quarantine, a.notes.quarantines.Rebuilding(1)}
+	cuts, _ := a.notes.Truncations.Get(tpA)
+	refused, _ := a.notes.Refusals.Get(tpA)
+	copied, _ := a.notes.Copied.Get(tpA)
+	quarantine, _ := a.notes.Quarantines.Get(tpA)
+	got := []any{binding, a.topics.Compacted(1), cuts, refused, copied, quarantine, a.notes.Quarantines.Rebuilding(1)}
 	want := []any{topics.Binding{Name: "a", UUID: [16]byte{1, 2}, Gone: true, HasCleanupPolicy: true}, true, backlog.Truncations{{Index: 7, Offset: 3}},
-		&storedRefusal{Batch{Offset: 3, Index: 6}, &refusalDetails{Hash: 1, Sequence: 3, Code: 87}}, uint64(9), store.Quarantine{Reason: "divergent", From: 8}, true}
+		&notes.Refusal{Batch: notes.Batch{Offset: 3, Index: 6}, Details: &notes.RefusalDetails{Hash: 1, Sequence: 3, Code: 87}}, uint64(9), store.Quarantine{Reason: "divergent", From: 8}, true}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("read %+v, want %+v", got, want)
 	}

@@ -24,8 +24,8 @@ type peerBroker struct {
 
 func (p *peerBroker) BeginReplay(repair.CopyTarget, int64, *fsm.Partition) *repair.Replay { return nil }
 
-func (p *peerBroker) OnlyHere(context.Context, repair.KeySource, bool) (*repair.Offsets, error) {
-	return new(repair.Offsets), nil
+func (p *peerBroker) CompareLog(context.Context, *repair.Scrubber, repair.ScrubTarget) error {
+	return nil
 }
 
 func (p *peerBroker) ForgetLogStart(fsm.TP) {}

@@ -204,7 +204,7 @@ func (p *pipe) updateState(ctx context.Context, txnUnsupported string) error {
 	if len(p.pending) == 0 {
 		p.advance(l.progress.acked, backlog.Load{})
 	}
-	if done && (transactions || l.a.fetcher != nil && l.a.fetcher.StartsAboveZero(l.tp)) {
+	if done && (transactions || l.a.fetcher.StartsAboveZero(l.tp)) {
 		return errReconnect
 	}
 	l.setState(state, reason)
@@ -369,7 +369,7 @@ func (p *pipe) drain(conn *connection) {
 // noteCopied persists, before a copied log is served, that it may hold batches of the skipped Raft entries up to missing.
 func (p *pipe) noteCopied(missing uint64) error {
 	l := p.l
-	if err := l.a.notes.copied.PutTogether(l.tp, missing); err != nil {
+	if err := l.a.notes.Copied.PutTogether(l.tp, missing); err != nil {
 		return err
 	}
 	l.mu.Lock()

@@ -36,10 +36,16 @@ type groupPromises struct {
 	cursor   atomic.Uint64 // the feeder's, which goes back when the lanes are dropped
 }
 
+// Promises is what a leader's clients get ahead of its broker. Any goroutine may call its methods after Open.
+type Promises struct{ a *Applier }
+
+// Promises returns that part of the applier.
+func (a *Applier) Promises() Promises { return Promises{a} }
+
 // AllowPromises says whether this node leads a group, and is not stopping. At first it does not. One goroutine calls it for
 // each group.
-func (a *Applier) AllowPromises(group uint32, allowed bool) {
-	if f := a.feeders[group]; f != nil && f.promises.allowed.Swap(allowed) && !allowed {
+func (p Promises) AllowPromises(group uint32, allowed bool) {
+	if f := p.a.feeders[group]; f != nil && f.promises.allowed.Swap(allowed) && !allowed {
 		f.promises.ended.Set(f.promises.ended.Get() + 1)
 		f.linger.hurry()
 	}
@@ -83,7 +89,7 @@ func (l *lane) owed(pollUntil time.Time) (end int64, pending bool) {
 
 // AwaitPromised waits until the broker has every batch of some partitions that was promised before the call. It returns the indexes
 // of the partitions for which it has not. poll is how long the caller will then wait at the broker for more.
-func (a *Applier) AwaitPromised(ctx context.Context, partitions []fsm.TP, poll time.Duration) (failed []int) {
+func (p Promises) AwaitPromised(ctx context.Context, partitions []fsm.TP, poll time.Duration) (failed []int) {
 	type debt struct {
 		index int
 		lane  *lane
@@ -92,7 +98,7 @@ func (a *Applier) AwaitPromised(ctx context.Context, partitions []fsm.TP, poll t
 	var debts []debt
 	pollUntil := time.Now().Add(poll)
 	for i, tp := range partitions {
-		l := a.lane(tp)
+		l := p.a.lane(tp)
 		if l == nil {
 			failed = append(failed, i)
 		} else if end, pending := l.owed(pollUntil); pending {
@@ -140,10 +146,10 @@ func (l *lane) awaitStored(ctx context.Context, end int64) error {
 
 // FlushPromised gives the broker every promised batch before the node stops, and reports whether it has them all. It does not wait for
 // a broker that is down. The Raft log keeps the batches in any case.
-func (a *Applier) FlushPromised(ctx context.Context) bool {
-	a.mu.RLock()
-	lanes := slices.Collect(maps.Values(a.lanes))
-	a.mu.RUnlock()
+func (p Promises) FlushPromised(ctx context.Context) bool {
+	p.a.mu.RLock()
+	lanes := slices.Collect(maps.Values(p.a.lanes))
+	p.a.mu.RUnlock()
 
 	all := true
 	for _, l := range lanes {

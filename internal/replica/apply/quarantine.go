@@ -1,16 +1,12 @@
 package apply
 
 import (
-	"errors"
 	"time"
 
 	"lockstep/internal/replica/apply/store"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/watch"
 )
-
-// ErrNotQuarantined is returned when a partition that is not quarantined is rebuilt.
-var ErrNotQuarantined = errors.New("partition is not quarantined on this node")
 
 // laneQuarantine is the quarantine state of a lane. A quarantined replica differs from the committed log and is not served. The
 // lane's mu guards the fields, but not the channel.
@@ -19,7 +15,6 @@ type laneQuarantine struct {
 	index   uint64        // the broker has no batch from Raft entries after it; 0: unknown
 	keeps   store.Kept    // the Raft log is kept from this batch on; see kept.go
 	over    chan struct{} // ends the quarantine; capacity 1
-	refill  time.Time     // when it last ended because the replica was empty
 
 	stopExamining func() // see examine; nil before the first quarantine
 }
@@ -49,18 +44,6 @@ func (l *lane) endQuarantine() {
 	if l.shown.state.quarantined() {
 		watch.Signal(l.quarantine.over)
 	}
-}
-
-// Quarantines counts the quarantines since the start, by cause.
-func (a *Applier) Quarantines() map[repair.Cause]uint64 {
-	out := make(map[repair.Cause]uint64)
-	for _, c := range repair.Causes() {
-		out[c] = 0
-		if a.notes.quarantines != nil { // metrics are read before Open too
-			out[c] = a.notes.quarantines.Count(c)
-		}
-	}
-	return out
 }
 
 func (l *lane) isQuarantined() bool {

@@ -6,10 +6,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"lockstep/fsm"
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/replica/apply/topics"
+	"lockstep/internal/replica/rebuild"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
@@ -69,7 +72,7 @@ func quarantinedWorld(t *testing.T) (*world, *brokenAdmin) {
 	w.settled()
 	w.based(1)
 	w.based(2)
-	if err := w.applier.Rebuild(t.Context(), 1, RebuildOptions{}); !errors.Is(err, ErrNotQuarantined) {
+	if err := w.applier.Rebuild(t.Context(), 1, rebuild.Options{}); !errors.Is(err, rebuild.ErrNotQuarantined) {
 		t.Errorf("rebuilt what is whole: %v", err)
 	}
 	w.applier.lane(tpA).startQuarantine(repair.CauseCorrupt.Reasonf("offset 3: a flipped bit"))
@@ -109,7 +112,7 @@ func TestRebuild(t *testing.T) {
 		return pass
 	})
 	w.send(tpA, 2) // what comes in the meantime is not lost
-	if err := w.applier.Rebuild(t.Context(), 1, RebuildOptions{}); err != nil {
+	if err := w.applier.Rebuild(t.Context(), 1, rebuild.Options{}); err != nil {
 		t.Fatal(err)
 	}
 	w.send(tpA, 2)
@@ -124,7 +127,7 @@ func TestRebuild(t *testing.T) {
 	}
 	w.restart()
 	w.settled()
-	if err := w.applier.Rebuild(t.Context(), 7, RebuildOptions{}); !errors.Is(err, ErrNotOpen) {
+	if err := w.applier.Rebuild(t.Context(), 7, rebuild.Options{}); !errors.Is(err, rebuild.ErrNotOpen) {
 		t.Errorf("a topic that is not there: %v", err)
 	}
 }
@@ -137,7 +140,7 @@ func TestBackupFromBeforeARebuild(t *testing.T) {
 	w.start()
 	for _, words := range []string{"", "corrupt: offset 3"} {
 		w.wantQuarantine(tpA, words)
-		if err := w.applier.Rebuild(t.Context(), 1, RebuildOptions{}); err != nil {
+		if err := w.applier.Rebuild(t.Context(), 1, rebuild.Options{}); err != nil {
 			t.Fatal(err)
 		}
 		w.back(tpA)
@@ -161,7 +164,7 @@ func TestRebuildIsDoneAgain(t *testing.T) {
 				broken.mu.Lock()
 				broken.fail[at] = 1
 				broken.mu.Unlock()
-				if err := w.applier.Rebuild(t.Context(), 1, RebuildOptions{}); !errors.Is(err, errBroken) {
+				if err := w.applier.Rebuild(t.Context(), 1, rebuild.Options{}); !errors.Is(err, errBroken) {
 					t.Fatalf("got %v", err)
 				}
 				if restarted {
@@ -175,7 +178,7 @@ func TestRebuildIsDoneAgain(t *testing.T) {
 					t.Error("a quarantined partition is ready")
 				}
 				w.send(tpA, 3)
-				if err := w.applier.Rebuild(t.Context(), 1, RebuildOptions{}); err != nil {
+				if err := w.applier.Rebuild(t.Context(), 1, rebuild.Options{}); err != nil {
 					t.Fatal(err)
 				}
 				w.back(tpA)
@@ -203,13 +206,13 @@ func TestRebuildLeavesForeignTopics(t *testing.T) {
 	w.start()
 	w.wantQuarantine(tpB, "foreign-write: the broker already has a topic")
 	theirs := w.uuid("a")
-	if err := w.applier.Rebuild(t.Context(), 1, RebuildOptions{}); !errors.Is(err, topics.ErrNotOurs) {
+	if err := w.applier.Rebuild(t.Context(), 1, rebuild.Options{}); !errors.Is(err, topics.ErrNotOurs) {
 		t.Fatalf("got %v", err)
 	}
 	if w.uuid("a") != theirs || w.applier.Damaged()[0].Begun {
 		t.Fatal("it was touched")
 	}
-	if err := w.applier.Rebuild(t.Context(), 1, RebuildOptions{Force: true}); err != nil {
+	if err := w.applier.Rebuild(t.Context(), 1, rebuild.Options{Force: true}); err != nil {
 		t.Fatal(err)
 	}
 	for _, tp := range w.partitions() {
@@ -229,11 +232,11 @@ func TestQuarantineEndsWithItsTopic(t *testing.T) {
 	if d := w.applier.Damaged(); len(d) > 0 {
 		t.Errorf("damage %+v", d)
 	}
-	w.restartWith(func(a *Applier) {
+	w.restartWith(func(a *wired) {
 		quickly(a)
 		a.ScrubWith(repair.ScrubConfig{Broker: w.local, Interval: time.Second})
 	})
-	w.await("it is forgotten", func() bool { return len(w.applier.notes.quarantines.OfTopic(1)) == 0 })
+	w.await("it is forgotten", func() bool { return len(w.applier.notes.Quarantines.OfTopic(1)) == 0 })
 	w.settled()
 }
 
@@ -290,7 +293,7 @@ func TestBatchStatus(t *testing.T) {
 
 // A lane that is just trying its refused batch gives no truncation vote.
 func TestNoPledgeWhileTrying(t *testing.T) {
-	a := &Applier{lanes: make(map[fsm.TP]*lane)}
+	a := wire(Config{Logger: hclog.NewNullLogger()})
 	l := &lane{tp: tpA}
 	a.lanes[tpA] = l
 	l.shown.state, l.refusal.current, l.requests.cancelAttempt = StateRefused, &Refusal{Offset: 5}, func(error) {}
@@ -313,7 +316,7 @@ func TestNoPledgeWhileTrying(t *testing.T) {
 
 // After a truncation another batch has the offset, so the status depends on the entry.
 func TestBatchStatusDependsOnTheEntry(t *testing.T) {
-	a := &Applier{lanes: make(map[fsm.TP]*lane)}
+	a := wire(Config{Logger: hclog.NewNullLogger()})
 	l := &lane{tp: tpA}
 	l.progress.acked = 5
 	a.lanes[tpA] = l
@@ -340,7 +343,7 @@ func TestBatchStatusDependsOnTheEntry(t *testing.T) {
 
 // Only the node that asked for a truncation vote can end it.
 func TestPledgesHaveOwners(t *testing.T) {
-	a := &Applier{lanes: make(map[fsm.TP]*lane)}
+	a := wire(Config{Logger: hclog.NewNullLogger()})
 	l := &lane{tp: tpA}
 	l.shown.state, l.refusal.current = StateRefused, &Refusal{TP: tpA, Offset: 5}
 	a.lanes[tpA] = l

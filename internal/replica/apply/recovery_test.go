@@ -16,7 +16,7 @@ func trusting(c *Config) {
 }
 
 // quickly removes delays that only save work.
-func quickly(a *Applier) {
+func quickly(a *wired) {
 	a.after.idle, a.flusher.gap = 10*time.Millisecond, time.Millisecond
 }
 

@@ -10,13 +10,14 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/replica/apply/backlog"
+	"lockstep/internal/replica/apply/notes"
 	"lockstep/internal/replica/repair"
 )
 
 // laneRefusal tracks the committed batches that the broker rejected in a lane. Guarded by lane.mu.
 type laneRefusal struct {
 	current *Refusal       // the batch that the broker refuses, nil if none
-	saved   *storedRefusal // the newest batch that the broker refused and has not accepted since; nil: none
+	saved   *notes.Refusal // the newest batch that the broker refused and has not accepted since; nil: none
 	votes   backlog.TruncationVotes
 }
 
@@ -67,8 +68,8 @@ func (p *pipe) holdRefused(ref *appendError) {
 	}
 	clear(p.pending[1:])
 	p.pending = p.pending[:1]
-	first, stored := l.refusal.current == nil, storedRefusal{Batch: Batch{TP: l.tp, Offset: it.Base, Index: it.Index},
-		Details: &refusalDetails{Hash: it.HashBefore, Sequence: it.SeqBefore, Code: ref.code, Message: ref.message, Certain: certain}}
+	first, stored := l.refusal.current == nil, notes.Refusal{Batch: notes.Batch{TP: l.tp, Offset: it.Base, Index: it.Index},
+		Details: &notes.RefusalDetails{Hash: it.HashBefore, Sequence: it.SeqBefore, Code: ref.code, Message: ref.message, Certain: certain}}
 	if first {
 		l.refusal.current = &Refusal{Group: l.f.id, TP: l.tp, Topic: l.name, Index: it.Index, Offset: it.Base, Sequence: it.SeqBefore,
 			Hash: it.HashBefore, Code: ref.code, Message: ref.message, Since: time.Now(), Certain: certain}
@@ -79,7 +80,7 @@ func (p *pipe) holdRefused(ref *appendError) {
 	l.progress.maxQueued = min(l.progress.maxQueued, it.Base) // the broker has neither this batch nor a later one
 	l.mu.Unlock()
 	if first {
-		if err := l.a.notes.refusals.Put(l.tp, &stored); err != nil {
+		if err := l.a.notes.Refusals.Put(l.tp, &stored); err != nil {
 			l.a.log.Error("cannot store that a batch is refused: check the disk of data_dir", "error", err)
 		}
 		l.a.bump()
@@ -98,12 +99,18 @@ func (l *lane) logRefusal(offset int64, ref *appendError, certain bool) {
 		args...)
 }
 
+// RefusedBatches is what the controller needs to resolve a batch that a broker refuses. Any goroutine may call its methods after Open.
+type RefusedBatches struct{ a *Applier }
+
+// RefusedBatches returns that part of the applier.
+func (a *Applier) RefusedBatches() RefusedBatches { return RefusedBatches{a} }
+
 // Refusals lists every batch that the local broker refuses, or refused before a restart and has not accepted since.
-func (a *Applier) Refusals() []Refusal {
-	a.mu.RLock()
-	defer a.mu.RUnlock()
+func (rb RefusedBatches) Refusals() []Refusal {
+	rb.a.mu.RLock()
+	defer rb.a.mu.RUnlock()
 	var out []Refusal
-	for _, l := range a.lanes {
+	for _, l := range rb.a.lanes {
 		l.mu.Lock()
 		r := l.refusal.current
 		if r == nil {
@@ -119,8 +126,8 @@ func (a *Applier) Refusals() []Refusal {
 
 // QuarantineRefused quarantines a partition if its broker still refuses the batch, which other
 // brokers accepted. It reports whether it did.
-func (a *Applier) QuarantineRefused(b Batch, reason string) bool {
-	l := a.lane(b.TP)
+func (rb RefusedBatches) QuarantineRefused(b Batch, reason string) bool {
+	l := rb.a.lane(b.TP)
 	if l == nil {
 		return false
 	}
@@ -140,7 +147,7 @@ func (p *pipe) forgetRefusal(end int64) error {
 	if l.refusal.saved == nil || end <= l.refusal.saved.Offset { // only this goroutine changes it
 		return nil
 	}
-	if err := l.a.notes.refusals.Delete(l.tp); err != nil {
+	if err := l.a.notes.Refusals.Delete(l.tp); err != nil {
 		return err
 	}
 	l.mu.Lock()
@@ -159,20 +166,6 @@ func (p *pipe) mayBeTruncated(it *backlog.Item) bool {
 	m := l.f.leaderApplied.Get()
 	p.oldRefusal = m.n == 0 || l.f.dispatchedIndex.Get() < m.index
 	return p.oldRefusal || p.hasRequests() // the truncation may have been read since this step looked for requests
-}
-
-// storedRefusal is a refused batch, with what its truncation needs.
-type storedRefusal struct {
-	Batch
-	Details *refusalDetails `json:"as,omitempty"`
-}
-
-type refusalDetails struct {
-	Hash     uint64 `json:"hash"` // Hash and Sequence are as in Refusal
-	Sequence int32  `json:"sequence"`
-	Code     int16  `json:"code"`
-	Message  string `json:"message,omitempty"`
-	Certain  bool   `json:"certain,omitempty"`
 }
 
 // errVotedToTruncate keeps a lane from appending a batch that is about to be truncated.

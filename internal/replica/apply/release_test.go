@@ -1,23 +1,26 @@
 package apply
 
-import "lockstep/fsm"
+import (
+	"lockstep/fsm"
+	"lockstep/internal/replica/rebuild"
+)
 
 // Release ends the quarantine of a partition without a rebuild, for a test that knows that
 // the broker's copy is right. The lane compares only the log end and the last batch. Any
 // goroutine may call it after Open.
-func (a *Applier) Release(tp fsm.TP) error {
+func (a *wired) Release(tp fsm.TP) error {
 	l := a.lane(tp)
 	if l == nil {
 		return ErrNotOpen
 	}
 	if !l.isQuarantined() {
-		return ErrNotQuarantined
+		return rebuild.ErrNotQuarantined
 	}
-	switch found, err := a.notes.quarantines.End(tp); {
+	switch found, err := a.notes.Quarantines.End(tp); {
 	case err != nil:
 		return err
 	case !found:
-		return ErrNotQuarantined
+		return rebuild.ErrNotQuarantined
 	}
 	if err := l.waiveKeyProof(); err != nil {
 		return err

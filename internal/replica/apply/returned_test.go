@@ -48,7 +48,7 @@ func newReturnWorld(t *testing.T, weak ...weakbroker.Weakness) *returnWorld {
 	r := &returnWorld{world: w, twin: &twin{w: w}, reads: new(stalledReads)}
 	r.alone.Store(true)
 
-	w.edit = func(a *Applier) {
+	w.edit = func(a *wired) {
 		quickly(a)
 		a.CopyFrom(repair.CopyConfig{Peers: r, Broker: w.local})
 		a.ScrubWith(repair.ScrubConfig{Broker: r.reads, BytesPerSecond: 1})
@@ -236,9 +236,9 @@ func TestReturnedReplicaIsComparedWhileProducersWrite(t *testing.T) {
 
 func (r *returnWorld) staysQuarantined() {
 	r.t.Helper()
-	before, _ := r.applier.notes.quarantines.Get(tpA)
+	before, _ := r.applier.notes.Quarantines.Get(tpA)
 	r.releaseEmpty()
-	if after, found := r.applier.notes.quarantines.Get(tpA); !found || after != before {
+	if after, found := r.applier.notes.Quarantines.Get(tpA); !found || after != before {
 		r.t.Errorf("the quarantine %+v became %+v", before, after)
 	}
 }
@@ -293,7 +293,7 @@ func TestReplicaThatReturnsWhileTheLaneConnects(t *testing.T) {
 
 	dialing, mounted := make(chan struct{}), make(chan struct{})
 	edit := r.edit
-	r.edit = func(a *Applier) {
+	r.edit = func(a *wired) {
 		edit(a)
 		a.cfg.Broker = slowDial{a.cfg.Broker, sync.OnceFunc(func() {
 			close(dialing)
@@ -373,16 +373,16 @@ func TestReturnedReplicaGetsItsOwnNotes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	must(r.applier.notes.flat.Put(tpA, 3))
-	must(r.applier.notes.uncomparedKeys.Put(tpA, struct{}{}))
+	must(r.applier.notes.Flat.Put(tpA, 3))
+	must(r.applier.notes.UncomparedKeys.Put(tpA, struct{}{}))
 	r.unmount()
-	must(r.applier.notes.flat.Delete(tpA))
-	must(r.applier.notes.uncomparedKeys.Delete(tpA))
+	must(r.applier.notes.Flat.Delete(tpA))
+	must(r.applier.notes.UncomparedKeys.Delete(tpA))
 
 	r.mount(volume)
 	r.awaitReason("its keys are compared")
 	b, _ := r.applier.topics.Binding(1)
-	if got, want := r.applier.notes.ofReplica(tpA, b), (topics.ReplicaNotes{FlatEnd: 3, Unproved: true}); got != want {
+	if got, want := r.applier.notes.OfReplica(tpA, b), (topics.ReplicaNotes{FlatEnd: 3, Unproved: true}); got != want {
 		t.Errorf("the notes are %+v, want %+v", got, want)
 	}
 }

@@ -19,7 +19,7 @@ const LastReplicaHint = "; no other node has a complete replica: " +
 
 // addSalvage adds the Salvage, if any, to the status of a quarantined or copying partition. l.mu is held.
 func (l *lane) addSalvage(p *PartitionStatus) *PartitionStatus {
-	if s := State(p.State); l.a.fetcher == nil || s != StateQuarantined && s != StateCopying {
+	if s := State(p.State); s != StateQuarantined && s != StateCopying {
 		return p
 	}
 	if left := l.a.fetcher.Salvage(l.tp); left != nil {
@@ -35,7 +35,7 @@ func (l *lane) examine(reason string) (stop func()) {
 	l.mu.Lock()
 	l.quarantine.stopExamining = stop
 	l.mu.Unlock()
-	if l.a.fetcher != nil && !l.a.notes.quarantines.Rebuilding(l.tp.Topic) {
+	if !l.a.notes.Quarantines.Rebuilding(l.tp.Topic) {
 		l.a.wg.Go(func() { l.a.fetcher.Examine(ctx, repairLane{l}, repair.CauseOf(reason)) })
 	}
 	return stop

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
+	"lockstep/internal/replica/rebuild"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/replica/saved"
 	"lockstep/internal/testkit/testdir"
@@ -50,19 +51,19 @@ func TestRebuildSavesAllThatADirectWriterWasPromised(t *testing.T) {
 	w.applier.SaveTo(store, busy)
 
 	old, errPeerLost := w.uuid("a"), errors.New("a peer lost its replica during the search")
-	err := w.applier.Rebuild(t.Context(), 1, RebuildOptions{Confirm: func(context.Context) error { return errPeerLost }})
+	err := w.applier.Rebuild(t.Context(), 1, rebuild.Options{Confirm: func(context.Context) error { return errPeerLost }})
 	if !errors.Is(err, errPeerLost) || w.uuid("a") != old {
 		t.Fatalf("the rebuild went on: %v", err)
 	}
 
 	broken.fail["delete"] = 1
-	if err := w.applier.Rebuild(t.Context(), 1, RebuildOptions{}); !errors.Is(err, errBroken) {
+	if err := w.applier.Rebuild(t.Context(), 1, rebuild.Options{}); !errors.Is(err, errBroken) {
 		t.Fatal(err)
 	}
 	w.send(tpB, 1)
 	w.back(tpB) // the topic accepts writes again
 
-	if err := w.applier.Rebuild(t.Context(), 1, RebuildOptions{}); err != nil {
+	if err := w.applier.Rebuild(t.Context(), 1, rebuild.Options{}); err != nil {
 		t.Fatal(err)
 	}
 	if got, _ := store.Records(); got != busy.acknowledged || got == 0 {
@@ -101,7 +102,8 @@ func TestForeignRecordsInACopyOfAnAdoptedTopicAreSaved(t *testing.T) {
 
 	store := newSavedStore(t)
 	w.applier.SaveTo(store, w.local)
-	search := w.applier.beginSearch(1, RebuildOptions{})
+	topic, _ := w.applier.TopicToSearch(1)
+	search := store.Search(topic, saved.SaveFew)
 	defer search.Close()
 	if err := search.Read(t.Context()); err != nil || search.Records() != 1 {
 		t.Errorf("found %d records, want 1: %v", search.Records(), err)

@@ -10,6 +10,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
+	"lockstep/internal/replica/rebuild"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/testkit/wiretest"
 	"lockstep/kafkawire"
@@ -18,7 +19,7 @@ import (
 // newScrubbed returns a world whose logs are scrubbed all the time.
 func newScrubbed(t *testing.T, groups uint32, edit func(*Config)) (*world, *weakBroker) {
 	w, weak := &world{}, &weakBroker{}
-	w.edit = func(a *Applier) {
+	w.edit = func(a *wired) {
 		a.ScrubWith(repair.ScrubConfig{Broker: weak, Interval: 100 * time.Millisecond})
 		a.after.excess = 0
 	}
@@ -110,8 +111,8 @@ func TestScrubFinds(t *testing.T) {
 			c.lie(w, weak)
 			w.wantQuarantine(tpA, c.words)
 			reason := w.quarantined(tpA)
-			if repair.CauseOf(reason) == "" || w.applier.Quarantines()[repair.CauseOf(reason)] != 1 {
-				t.Errorf("counted as %v, found %q", w.applier.Quarantines(), reason)
+			if repair.CauseOf(reason) == "" || w.applier.Metrics().Quarantines[repair.CauseOf(reason)] != 1 {
+				t.Errorf("counted as %v, found %q", w.applier.Metrics().Quarantines, reason)
 			}
 			if s := w.applier.Scrub(); s.Findings != 1 || !strings.Contains(s.LastFinding, "a/0: ") {
 				t.Errorf("status %+v", s)
@@ -260,7 +261,7 @@ func TestScrubOfACompactedTopic(t *testing.T) {
 // Verified reads at once, and reports partitions that are not served.
 func TestVerified(t *testing.T) {
 	w, weak := newScrubbed(t, 2, nil)
-	w.restartWith(func(a *Applier) { a.ScrubWith(repair.ScrubConfig{Broker: weak}) })
+	w.restartWith(func(a *wired) { a.ScrubWith(repair.ScrubConfig{Broker: weak}) })
 	w.open(1, 1, "a", 0, 1)
 	w.open(2, 1, "a", 2)
 	w.send(tpA, 9)
@@ -300,7 +301,7 @@ func TestVerified(t *testing.T) {
 }
 
 // restartWith restarts with another edit of the applier.
-func (w *world) restartWith(edit func(*Applier)) {
+func (w *world) restartWith(edit func(*wired)) {
 	w.t.Helper()
 	w.stop()
 	w.edit = edit
@@ -313,7 +314,7 @@ func TestQuarantineIsDurable(t *testing.T) {
 	w.open(1, 1, "a", 0, 1)
 	w.send(tpA, 4)
 	w.settled()
-	if err := w.applier.Release(tpA); !errors.Is(err, ErrNotQuarantined) {
+	if err := w.applier.Release(tpA); !errors.Is(err, rebuild.ErrNotQuarantined) {
 		t.Errorf("released what is not quarantined: %v", err)
 	}
 	weak.set(func() {
@@ -334,7 +335,7 @@ func TestQuarantineIsDurable(t *testing.T) {
 		if err := w.visible(tpB, w.end(tpB)); err != nil {
 			t.Fatal(err)
 		}
-		if n := w.applier.Quarantines()[repair.CauseCorrupt]; n != 0 {
+		if n := w.applier.Metrics().Quarantines[repair.CauseCorrupt]; n != 0 {
 			t.Errorf("a quarantine of before counts %d times", n)
 		}
 	}
@@ -349,9 +350,14 @@ func TestQuarantineIsDurable(t *testing.T) {
 
 // The brokers' log.retention.bytes also shortens a topic that has no limit in time.
 func TestScrubAllowsDefaultRetention(t *testing.T) {
-	w, _ := newScrubbed(t, 1, func(c *Config) { c.TopicDefaults = true })
+	w, _ := newScrubbed(t, 1, nil)
+	scrubbed := w.edit
+	w.restartWith(func(a *wired) {
+		scrubbed(a)
+		a.awaitDefaults = true
+	})
 	defaults := map[string]string{"cleanup.policy": "delete", "retention.bytes": "1000000"}
-	w.applier.SetTopicDefaults(defaults, defaults)
+	w.applier.topics.SetDefaults(defaults, defaults)
 	w.openWith(map[string]string{"retention.ms": "-1"})
 	w.send(tpA, 9)
 	w.settled()

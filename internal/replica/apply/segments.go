@@ -104,7 +104,7 @@ func (l *lane) stateToStage() (*fsm.Partition, error) {
 func (a *Applier) copyNeed(tp fsm.TP) loading.Need {
 	l := a.lane(tp)
 	if l == nil {
-		if a.cfg.Away != nil && a.cfg.Away(tp) {
+		if a.cfg.Away(tp) {
 			return loading.Nothing
 		}
 		return loading.Unknown
@@ -126,21 +126,4 @@ func (a *Applier) copyNeed(tp fsm.TP) loading.Need {
 		return loading.Nothing
 	}
 	return loading.Copy
-}
-
-// LogSizes implements repair.CopyConfig.Sizes. Any goroutine may call it after Open.
-func (a *Applier) LogSizes(ctx context.Context, topic uint64) ([]int64, error) {
-	open := a.topics.Opened(topic)
-	if open == nil {
-		return nil, ErrNotOpen
-	}
-
-	dirs, err := a.cfg.Broker.LogDirs(ctx, open.Name, open.Total)
-	sizes := make([]int64, open.Total)
-	for n := range open.Total {
-		for _, dir := range dirs {
-			sizes[n] = max(sizes[n], dir.Bytes[n])
-		}
-	}
-	return sizes, err
 }

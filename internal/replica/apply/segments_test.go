@@ -77,7 +77,7 @@ func newWipedWorld(t *testing.T, patience time.Duration) wipedWorld {
 		t.Cleanup(func() { _ = area.Close() })
 
 		c.Broker, c.Segments, c.TrustAfter, c.CheckpointSpacing = w.loading, area, time.Millisecond, 1
-		w.edit = func(a *Applier) {
+		w.edit = func(a *wired) {
 			quickly(a)
 			a.after.load = patience
 			a.CopyFrom(repair.CopyConfig{Peers: w.twin, Broker: w.loading, Method: 17})

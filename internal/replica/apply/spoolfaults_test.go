@@ -70,7 +70,7 @@ func TestSpoolIsFreedWithoutNewEntries(t *testing.T) {
 	c.broker.stop()
 	c.broker.wipe()
 	c.broker.start()
-	c.wrapFetcher(func(*Applier) fetcher { return stalledCopy{c.peer, tpB} })
+	c.wrapFetcher(func(*wired) fetcher { return stalledCopy{c.peer, tpB} })
 	c.start()
 	c.commit(1, c.appendCmd(tpA, 1, 3<<10))
 	c.passed()
@@ -84,8 +84,8 @@ func TestSpoolIsFreedWithoutNewEntries(t *testing.T) {
 }
 
 // wrapFetcher takes effect at the next start.
-func (c longCopy) wrapFetcher(wrap func(*Applier) fetcher) {
-	c.edit = func(a *Applier) {
+func (c longCopy) wrapFetcher(wrap func(*wired) fetcher) {
+	c.edit = func(a *wired) {
 		quickly(a)
 		a.fetcher = wrap(a)
 	}
@@ -135,7 +135,7 @@ func TestRebuildWaitsUntilTheSpoolHasNoLostRecords(t *testing.T) {
 	c.applier.ReadLost(func() fsm.LostRanges { return fsm.LostRanges{{TP: tpA, From: c.target, To: c.end(tpA)}} })
 	c.applier.lane(tpA).startQuarantine("it has lost records")
 	c.quarantined(tpA)
-	if c.applier.checkpointsPassLost(tpA.Topic) == nil {
+	if mayRewrite, err := c.applier.Find(tpA).MayRewriteLost(); !mayRewrite || err != nil {
 		t.Error("the new replica would get the lost records from the spool")
 	}
 
@@ -162,7 +162,7 @@ func TestSpooledBatchThatWaitsCountsAsRead(t *testing.T) {
 
 	overdue, noteOverdue := context.WithCancel(t.Context())
 	defer noteOverdue()
-	c.wrapFetcher(func(a *Applier) fetcher {
+	c.wrapFetcher(func(a *wired) fetcher {
 		return throttledReplay{c.peer, repair.NewFetcher(a.ctx, repair.CopyConfig{Room: func(context.Context, int64, func(string)) error {
 			<-overdue.Done()
 			return nil

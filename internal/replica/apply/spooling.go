@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -141,13 +140,12 @@ func (f *feeder) requeueIfCopied() {
 // makeSpoolRoom reports whether the spool may grow. It discards files of a full spool under the same condition as entries of a
 // full Raft log: a majority of the other brokers must have the batches on disk.
 func (f *feeder) makeSpoolRoom() bool {
-	cfg, held, limit := &f.a.cfg, f.spool.Bytes(), int64(math.MaxInt64)
+	cfg := &f.a.cfg
+	held := f.spool.Bytes()
 	if held == 0 {
 		return true
 	}
-	if cfg.SpoolLimit != nil {
-		limit = cfg.SpoolLimit(held)
-	}
+	limit := cfg.SpoolLimit(held)
 	f.spool.limit.Store(limit)
 
 	switch {
@@ -195,9 +193,9 @@ func (f *feeder) saveToSpool(ctx context.Context, c *pendingCheckpoint) error {
 	return f.spool.Save(ctx, spool.Entries{State: state, Last: c.index, Entry: f.log.Entry}, written)
 }
 
-// spooledAbove implements repair.CopyConfig.Spooled.
-func (a *Applier) spooledAbove(tp fsm.TP, offset int64) (bytes int64) {
-	for _, f := range a.feeders {
+// SpooledAbove implements repair.CopyConfig.Spooled.
+func (r Replicas) SpooledAbove(tp fsm.TP, offset int64) (bytes int64) {
+	for _, f := range r.a.feeders {
 		bytes += f.spool.BytesAbove(tp, offset)
 	}
 	return bytes

@@ -113,10 +113,9 @@ func (c catchUp) compareLast(r *resume, want *backlog.Item) error {
 	return nil
 }
 
-// Spooled returns a partition's batches below the checkpoint from about an offset on, or spool.ErrNotSpooled. Any goroutine may
-// call it after Open.
-func (a *Applier) Spooled(tp fsm.TP, from int64) (*spool.Reader, error) {
-	l := a.lane(tp)
+// Spooled returns a partition's batches below the checkpoint from about an offset on, or spool.ErrNotSpooled.
+func (rs Replicas) Spooled(tp fsm.TP, from int64) (*spool.Reader, error) {
+	l := rs.a.lane(tp)
 	if l == nil || l.f.spool.BytesAbove(tp, from) == 0 {
 		return nil, spool.ErrNotSpooled
 	}

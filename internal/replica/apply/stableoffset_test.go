@@ -9,6 +9,7 @@ import (
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/apply/stale"
+	"lockstep/internal/replica/rebuild"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/samples"
 	"lockstep/kafkawire"
@@ -51,7 +52,7 @@ func TestWrongStableOffset(t *testing.T) {
 			w.played.do(w.played.log("a", 0).forgetOpen)
 			c.again(w)
 			w.wantQuarantine(tpA, "stable offset is 11 at log end offset 11, but the committed one is 6")
-			if err := w.applier.Rebuild(t.Context(), 1, RebuildOptions{}); err != nil {
+			if err := w.applier.Rebuild(t.Context(), 1, rebuild.Options{}); err != nil {
 				t.Fatal(err)
 			}
 			w.await("it is back", func() bool { return w.applier.Ready(tpA, w.end(tpA)) })

@@ -83,7 +83,7 @@ func (t *laneTail) announce(visible int64) {
 
 // WatchTails signals wake, whose capacity must be 1, whenever the result of ReadTail may have changed for one of the partitions. It
 // returns false if this node lacks one of them, or if one is listed twice. In any case the caller must call stop.
-func (a *Applier) WatchTails(partitions []fsm.TP, wake chan<- struct{}) (stop func(), ok bool) {
+func (p Promises) WatchTails(partitions []fsm.TP, wake chan<- struct{}) (stop func(), ok bool) {
 	lanes := make([]*lane, 0, len(partitions))
 	stop = func() {
 		until := time.Now().Add(tailWantedFor)
@@ -93,7 +93,7 @@ func (a *Applier) WatchTails(partitions []fsm.TP, wake chan<- struct{}) (stop fu
 	}
 
 	for _, tp := range partitions {
-		l := a.lane(tp)
+		l := p.a.lane(tp)
 		if l == nil || !l.addReader(wake) {
 			return stop, false
 		}
@@ -124,8 +124,8 @@ func (l *lane) removeReader(wake chan<- struct{}, wantedUntil time.Time) {
 
 // ReadTail appends all batches from an offset to the end of the log, which it also returns. The batches must not be modified. It
 // returns false if only the broker can serve that offset.
-func (a *Applier) ReadTail(into []kafkawire.Batch, tp fsm.TP, offset int64) (batches []kafkawire.Batch, end int64, ok bool) {
-	l := a.lane(tp)
+func (p Promises) ReadTail(into []kafkawire.Batch, tp fsm.TP, offset int64) (batches []kafkawire.Batch, end int64, ok bool) {
+	l := p.a.lane(tp)
 	if l == nil || !l.f.promises.allowed.Load() {
 		return into, 0, false
 	}

@@ -295,7 +295,7 @@ func TestOpenFailsOnBadBindings(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, nil)
 	w.stop()
-	a := New(w.cfg)
+	a := wire(w.cfg)
 	if err := a.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -307,7 +307,7 @@ func TestOpenFailsOnBadBindings(t *testing.T) {
 		t.Fatal(err)
 	}
 	// Another process has the file open.
-	a = New(w.cfg)
+	a = wire(w.cfg)
 	if err := a.Open(nil); err == nil {
 		t.Error("two appliers use one data_dir")
 	}
@@ -316,7 +316,7 @@ func TestOpenFailsOnBadBindings(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(w.cfg.DataDir, "bindings.db"), []byte("not bolt, and long enough to look at"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	a = New(w.cfg)
+	a = wire(w.cfg)
 	if err := a.Open(nil); err == nil {
 		t.Error("a file that is no bindings file was opened")
 	}

@@ -142,7 +142,7 @@ func TestWeakBrokers(t *testing.T) {
 func newWeakWorld(t *testing.T) (*world, *weakBroker) {
 	t.Helper()
 	w, weak := &world{}, &weakBroker{}
-	w.edit = func(a *Applier) {
+	w.edit = func(a *wired) {
 		quickly(a)
 		a.ScrubWith(repair.ScrubConfig{Broker: weak, Interval: 100 * time.Millisecond})
 		a.after.excess = 0

@@ -144,7 +144,7 @@ func (w *worker) end(err error) error {
 // waitInQuarantine waits until the quarantine ends. It reports false when the lane is stopped.
 func (w *worker) waitInQuarantine(reason string) bool {
 	l, p := w.l, w.p
-	stored, known, err := l.a.notes.quarantines.Begin(l.tp, reason, l.f.newestDispatched(), l.mustKeep()) // persist before publishing
+	stored, known, err := l.a.notes.Quarantines.Begin(l.tp, reason, l.f.newestDispatched(), l.mustKeep()) // persist before publishing
 	if err != nil {
 		l.a.log.Error("cannot store that a partition is quarantined, so a restart forgets it: check the disk of data_dir",
 			"partition", l.tp, "error", err)

@@ -28,12 +28,12 @@ type world struct {
 	broker  *testBroker
 	local   *local
 	played  *playedBroker // has the logs in place of broker; nil: none
-	applier *Applier
+	applier *wired
 	logs    map[uint32]*memLog
 	heads   map[uint32]*fsm.Group
 
 	peer fetcher               // source of copies; nil: none
-	edit func(*Applier)        // changes each applier before Open
+	edit func(*wired)          // changes each applier before Open
 	weak []weakbroker.Weakness // of the broker, as the applier sees it
 
 	names  map[uint64]string
@@ -58,7 +58,7 @@ func (w *world) setUp(t *testing.T, groups uint32, edit func(*Config)) {
 	for id := uint32(1); id <= groups; id++ {
 		w.group(id)
 	}
-	w.cfg = Config{Self: 1, Broker: w.local, DataDir: testdir.InMemory(t), Logger: hclog.New(&hclog.LoggerOptions{Level: hclog.Debug, Output: &testLog{t: t}})}
+	w.cfg = Config{Broker: w.local, DataDir: testdir.InMemory(t), Logger: hclog.New(&hclog.LoggerOptions{Level: hclog.Debug, Output: &testLog{t: t}})}
 	if edit != nil {
 		edit(&w.cfg)
 	}
@@ -93,7 +93,7 @@ func (l *testLog) Write(p []byte) (int, error) {
 
 func (w *world) start() {
 	w.t.Helper()
-	w.applier = New(w.cfg)
+	w.applier = wire(w.cfg)
 	if w.peer != nil {
 		w.applier.fetcher = w.peer
 	}

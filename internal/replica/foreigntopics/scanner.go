@@ -31,7 +31,7 @@ type Broker interface {
 	AbortOpen(ctx context.Context, topic string, partitions int32) error
 }
 
-// Owner knows which topics on the broker are Lockstep's (apply.Applier). Any goroutine may call
+// Owner knows which topics on the broker are Lockstep's (topics.Keeper). Any goroutine may call
 // its methods.
 type Owner interface {
 	// IsBound reports whether the broker's topic belongs, or belonged, to the catalog.

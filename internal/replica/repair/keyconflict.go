@@ -9,6 +9,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/codec"
+	"lockstep/internal/sys/advice"
 )
 
 // A conflict is a difference in the last values of keys that the vote has not decided against the local replica. It is stored on
@@ -146,4 +147,13 @@ func (f *Fetcher) ResolveAgainstLocal(p ScrubTarget) (quarantined bool) {
 	p.Trust().preferSources(c.Nodes)
 	p.Quarantine(CauseDivergent.Reasonf("offset %d: %s, and an operator has asked for a rebuild", c.Offset(), c.against(c.Node)))
 	return true
+}
+
+// WhyManual says why only an operator may rebuild a topic. It is empty if the topic has none of the conflicts.
+func WhyManual(conflicts []KeyConflict, topic uint64) string {
+	if !slices.ContainsFunc(conflicts, func(c KeyConflict) bool { return c.TopicID == topic }) {
+		return ""
+	}
+	return "the brokers differ in the last values of its keys, and a rebuild would discard this broker's values" +
+		advice.Next + "keep all brokers' files, and decide which is right, as in docs/operating/quarantine.md#key-conflicts"
 }

@@ -64,9 +64,9 @@ func (k peerKeys) read(ctx context.Context, from int64, maxBytes int32) (batches
 	return batches, start, end, k.limiter.takeInBulk(ctx, int64(len(response.batches)))
 }
 
-// Peek returns where a partition's log starts on another node's broker, and some of its batches from an
+// PeerLog returns where a partition's log starts on another node's broker, and some of its batches from an
 // offset on. Any goroutine may call it.
-func (f *Fetcher) Peek(ctx context.Context, node int32, tp fsm.TP, from int64, maxBytes int32) (start int64, batches []byte, err error) {
+func (f *Fetcher) PeerLog(ctx context.Context, node int32, tp fsm.TP, from int64, maxBytes int32) (start int64, batches []byte, err error) {
 	response, err := f.ask(ctx, node, copyRequest{tp: tp, from: from, max: maxBytes})
 	return response.start, response.batches, err
 }

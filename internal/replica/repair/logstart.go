@@ -37,7 +37,7 @@ func (r *copyRun) anotherStartsBelow(ctx context.Context, node int32, offset int
 		if other == node || r.failed[other] {
 			return false
 		}
-		start, _, err := r.fetcher.Peek(ctx, other, r.p.TP(), beyondEveryLog, 1)
+		start, _, err := r.fetcher.PeerLog(ctx, other, r.p.TP(), beyondEveryLog, 1)
 		return err == nil && start < offset
 	})
 }

@@ -31,3 +31,30 @@ type CopyTarget interface {
 	// ShowCopyError records why the copy is stalled, empty if it is not.
 	ShowCopyError(reason string)
 }
+
+// Replica is a partition that the applier writes.
+type Replica interface {
+	CopyTarget
+	ScrubTarget
+	Standing() Standing
+	// MayRewriteLost reports whether this node's Raft log or spool still has records whose loss was accepted.
+	MayRewriteLost() (bool, error)
+	// ShowRebuilding shows that the topic of a quarantined replica is being deleted and created again.
+	ShowRebuilding()
+	// EndQuarantine makes the applier compare the broker's log again. It does nothing unless the replica is quarantined.
+	EndQuarantine()
+}
+
+// Standing is what the applier knows about a replica at one moment.
+type Standing struct {
+	Serves      bool // the replica is a correct prefix of the committed log
+	Copying     bool
+	Refused     bool // the broker refuses a committed batch
+	Quarantined bool // also while it is rebuilt
+	Rebuilding  bool
+	Closed      bool // the topic was deleted, or the node stops
+
+	Fault        string // the reason for a quarantine that has begun or was requested; empty if there is none
+	Acknowledged int64  // above every offset that this process has acknowledged or shown to a consumer
+	LogStart     int64  // as committed
+}

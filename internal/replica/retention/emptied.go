@@ -37,7 +37,9 @@ func (e *Enforcer) emptiedLoop(ctx context.Context) {
 			if now[topic].looks < emptyAfter {
 				continue
 			}
-			if err := e.cfg.Applier.FreeEmptied(ctx, topic, ends, 2*brokersInterval(defaults)+firstCheck); err != nil && ctx.Err() == nil {
+			idle := func() bool { return e.cfg.Applier.Emptied(topic) }
+			err := e.cfg.Topics.FreeEmptied(ctx, topic, ends, 2*brokersInterval(defaults)+firstCheck, idle)
+			if err != nil && ctx.Err() == nil {
 				e.log.Debug("cannot free the last segments of an empty topic now", "topic-id", topic, "error", err)
 			}
 		}

@@ -39,7 +39,7 @@ func (e *Enforcer) HandBack(ctx context.Context) error {
 	e.handBack.since, e.handBack.offsets = now, e.sumOfEnds()
 	e.handBack.mu.Unlock()
 	e.syncBrokerRetention(now)
-	if err := e.cfg.Applier.AwaitConfigured(ctx); err != nil {
+	if err := e.cfg.Topics.AwaitConfigured(ctx); err != nil {
 		return fmt.Errorf("give the broker the topics' retention: %w", err)
 	}
 	e.log.Info("the broker applies the topics' retention itself, until this node restarts or the cluster is written to again")
@@ -55,7 +55,7 @@ func (e *Enforcer) syncBrokerRetention(now time.Time) {
 		e.log.Info("the cluster is still in use after lockstep backup or leave, so the leaders apply retention again",
 			"next", "if you stop using lockstep, stop the clients and run lockstep leave again")
 	}
-	e.cfg.Applier.SetBrokerDeletes(!h.since.IsZero() || broker.KeepsDeletedRecords(e.cfg.Limitations()))
+	e.cfg.Topics.SetBrokerDeletes(!h.since.IsZero() || broker.KeepsDeletedRecords(e.cfg.Limitations()))
 }
 
 func (e *Enforcer) sumOfEnds() (sum int64) {

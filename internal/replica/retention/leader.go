@@ -124,7 +124,7 @@ func (l *leader) expire(ctx context.Context, x *expiry) error {
 	if x.end, serves = l.e.cfg.Applier.Served(x.tp); !serves || x.end <= x.start || x.waitsForCopy(l.e.cfg.Copies) {
 		return nil
 	}
-	x.compacted = l.e.cfg.Applier.Compacted(x.tp.Topic)
+	x.compacted = l.e.cfg.Topics.Compacted(x.tp.Topic)
 	start, readErr := x.newStart(ctx)
 	if x.waitsForDeadLetter(start, l.e.cfg.Copies) {
 		start = x.deadLetter

@@ -95,7 +95,7 @@ func (e *Enforcer) reconcile(ctx context.Context, u *unreconciled, defaults map[
 	if broker.DeletesByItself(limitations) {
 		u.brokerRetentionEnd = math.MaxInt64
 	}
-	s := &reconciliation{unreconciled: u, self: e.cfg.Self, broker: e.cfg.Broker, peers: e.cfg.Applier}
+	s := &reconciliation{unreconciled: u, self: e.cfg.Self, broker: e.cfg.Broker, peers: e.cfg.Peers}
 	if err := s.askStarts(ctx); err != nil {
 		return err
 	}
@@ -136,14 +136,14 @@ func (e *Enforcer) reconcile(ctx context.Context, u *unreconciled, defaults map[
 	return nil
 }
 
-// peerLogs reads other nodes' brokers.
-type peerLogs interface {
+// PeerLogs reads other nodes' brokers.
+type PeerLogs interface {
 	PeerLog(ctx context.Context, node int32, tp fsm.TP, from int64, maxBytes int32) (start int64, batches []byte, err error)
 }
 
 // peerRanger reads one partition on another node's broker.
 type peerRanger struct {
-	peers peerLogs
+	peers PeerLogs
 	node  int32
 	tp    fsm.TP
 }
@@ -158,7 +158,7 @@ type reconciliation struct {
 	*unreconciled
 	self   int32
 	broker Broker
-	peers  peerLogs
+	peers  PeerLogs
 	starts map[int32]int64 // of the nodes that serve the partition
 }
 

@@ -23,16 +23,20 @@ type Broker interface {
 	ranger
 }
 
-// Applier is apply.Applier, which describes the methods.
+// Applier is the applier. apply.Applier and apply.LogStarts describe the methods.
 type Applier interface {
 	Served(tp fsm.TP) (end int64, serves bool)
-	Compacted(topic uint64) bool
 	StartsAhead() map[fsm.TP]int64
 	WhenStarted(tp fsm.TP, offset int64, fn func(error))
 	AcceptStart(tp fsm.TP)
 	QuarantineStart(tp fsm.TP, start int64, reason string)
-	PeerLog(ctx context.Context, node int32, tp fsm.TP, from int64, maxBytes int32) (start int64, batches []byte, err error)
-	FreeEmptied(ctx context.Context, topic uint64, ends int64, within time.Duration) error
+	Emptied(topic uint64) bool
+}
+
+// Topics are the local broker's topics. topics.Keeper describes the methods.
+type Topics interface {
+	Compacted(topic uint64) bool
+	FreeEmptied(ctx context.Context, topic uint64, ends int64, within time.Duration, idle func() bool) error
 	SetBrokerDeletes(deletes bool)
 	AwaitConfigured(ctx context.Context) error
 }
@@ -67,6 +71,8 @@ type Config struct {
 	Copies   Copies
 	Broker   Broker
 	Applier  Applier
+	Topics   Topics
+	Peers    PeerLogs
 	Proposer Proposer
 	Logger   hclog.Logger
 }

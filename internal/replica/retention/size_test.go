@@ -44,6 +44,7 @@ func TestRetentionWaitsWhileACopyAdvances(t *testing.T) {
 // waiting. A request takes 3 ms, and another 0.3 ms for each further partition.
 type serialDeleter struct {
 	Applier
+	Topics
 	Proposer
 
 	broker   coalesce.Queue[fsm.TP, struct{}]
@@ -93,7 +94,7 @@ func TestDeletionsDoNotQueueAtTheBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := new(serialDeleter)
 		d.broker.Send = d.deleteRecords
-		l := &leader{e: New(Config{Applier: d, Proposer: d, Logger: hclog.NewNullLogger()}, nil), g: new(raftnode.Group)}
+		l := &leader{e: New(Config{Applier: d, Topics: d, Proposer: d, Logger: hclog.NewNullLogger()}, nil), g: new(raftnode.Group)}
 		each(t.Context(), all, expiriesAtOnce, func(x *expiry) {
 			if err := l.expire(t.Context(), x); err != nil {
 				t.Error(err)

@@ -9,6 +9,7 @@ import (
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/apply/topics"
+	"lockstep/internal/replica/rebuild"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/watch"
 )
@@ -203,7 +204,7 @@ func (a *FakeApplier) ReleaseEmpty(_ context.Context, topic uint64) error {
 }
 
 // Rebuild calls OnRebuild, or repairs the damage.
-func (a *FakeApplier) Rebuild(_ context.Context, topic uint64, o apply.RebuildOptions) error {
+func (a *FakeApplier) Rebuild(_ context.Context, topic uint64, o rebuild.Options) error {
 	a.Mu.Lock()
 	defer a.Mu.Unlock()
 	a.Rebuilt = append(a.Rebuilt, o.Force)

@@ -17,6 +17,7 @@ import (
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/raft/raftnode/diskguard"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/rebuild"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/clustertest"
@@ -275,7 +276,7 @@ var commands = map[string]func(s *site, args []string) error{
 		return err
 	},
 	`rebuild (\S+)( --force)? on that node's machine`: func(s *site, args []string) error {
-		return s.member().Cluster.Rebuild(args[1], apply.RebuildOptions{Force: args[2] != ""})
+		return s.member().Cluster.Rebuild(args[1], rebuild.Options{Force: args[2] != ""})
 	},
 	`status --wait`: func(s *site, _ []string) error {
 		s.awaitHealth()

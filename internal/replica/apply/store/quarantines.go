@@ -68,6 +68,12 @@ func (q *Quarantines) Begin(tp fsm.TP, reason string, from uint64, keeps Kept) (
 	return v, false, q.parts.Put(tp, v)
 }
 
+// Add is Begin for a replica that may have any batch, and for which the Raft log keeps none.
+func (q *Quarantines) Add(tp fsm.TP, reason string) error {
+	_, _, err := q.Begin(tp, reason, 0, Kept{})
+	return err
+}
+
 // NoteAcknowledged sets Quarantine.Acknowledged, unless it is set or the partition is not quarantined.
 func (q *Quarantines) NoteAcknowledged(tp fsm.TP, end int64) error {
 	q.mu.Lock()

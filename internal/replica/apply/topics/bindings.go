@@ -136,8 +136,8 @@ type Bound struct {
 	UUID string `json:"uuid"`
 }
 
-// Newest returns the newest topics that have an id on the broker, at most limit, the newest first.
-func (k *Keeper) Newest(limit int) (out []Bound) {
+// BoundTopics returns the newest topics that have an id on the broker, at most limit, the newest first.
+func (k *Keeper) BoundTopics(limit int) (out []Bound) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for id, b := range k.live {
@@ -163,8 +163,8 @@ func (k *Keeper) IsBound(info broker.TopicInfo) bool {
 	return o != nil && slices.ContainsFunc(o.live, func(id uint64) bool { return k.live[id].UUID == info.UUID })
 }
 
-// HadName reports whether a topic of the catalog has or had that name on this node.
-func (k *Keeper) HadName(name string) bool {
+// HadTopic reports whether a topic of the catalog has or had that name on this node.
+func (k *Keeper) HadTopic(name string) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.names[name] != nil

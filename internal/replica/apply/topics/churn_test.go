@@ -24,7 +24,7 @@ func catalogWith(ids ...uint64) *fsm.Catalog {
 }
 
 // churned returns a keeper that has created topics 1 to 3, and deleted all but the last.
-func churned(t *testing.T) (*Keeper, Config) {
+func churned(t *testing.T) (*Keeper, keeperConfig) {
 	k, _, cfg := newKeeper(t)
 	for id := range uint64(3) {
 		k.CreateCatalogTopics(catalogWith(id + 1))
@@ -100,13 +100,13 @@ func TestTheCatalogBeginsEachDeletionOnce(t *testing.T) {
 // The table has thousands of deleted topics. It is taken away here, so that nothing can walk it.
 func TestQuestionsDoNotVisitDeletedTopics(t *testing.T) {
 	running, cfg := churned(t)
-	restarted, err := Open(t.Context(), cfg)
+	restarted, err := openKeeper(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, k := range []*Keeper{running, restarted} {
 		k.bound.Table = nil
-		if got := k.Newest(5); len(got) != 1 || got[0].ID != 3 {
+		if got := k.BoundTopics(5); len(got) != 1 || got[0].ID != 3 {
 			t.Errorf("the newest are %v", got)
 		}
 		for uuid, want := range []bool{false, true, true, true, false} {
@@ -115,8 +115,8 @@ func TestQuestionsDoNotVisitDeletedTopics(t *testing.T) {
 			}
 		}
 		k.RemoveDeleted(k.trustedReader(), func(id uint64) bool { return id < 3 })
-		if err := k.deleteOlder(t.Context(), "t1", 4); err != nil || !k.HadName("t1") {
-			t.Errorf("%v; the name is known: %t", err, k.HadName("t1"))
+		if err := k.deleteOlder(t.Context(), "t1", 4); err != nil || !k.HadTopic("t1") {
+			t.Errorf("%v; the name is known: %t", err, k.HadTopic("t1"))
 		}
 	}
 }
@@ -154,15 +154,15 @@ func TestOldestDeletedTopicsArePruned(t *testing.T) {
 		running.RemoveDeleted(running.trustedReader(), func(id uint64) bool { return id == deleted })
 		running.Wait()
 	}
-	restarted, err := Open(t.Context(), cfg)
+	restarted, err := openKeeper(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	for _, k := range []*Keeper{running, restarted} {
 		ranges, _ := k.bound.pruned.ranges.Get(0)
-		if got := []int{k.bound.Len(), len(k.names), len(k.uuids), len(ranges)}; slices.Max(got) != 2 || !k.HadName("t1") {
-			t.Errorf("%v entries; the last deleted name is known: %t", got, k.HadName("t1"))
+		if got := []int{k.bound.Len(), len(k.names), len(k.uuids), len(ranges)}; slices.Max(got) != 2 || !k.HadTopic("t1") {
+			t.Errorf("%v entries; the last deleted name is known: %t", got, k.HadTopic("t1"))
 		}
 		if _, bound := k.Binding(4); bound {
 			t.Error("a topic that this node has not seen counts as deleted")

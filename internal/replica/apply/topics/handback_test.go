@@ -34,7 +34,7 @@ func TestOwnSettingsAreTakenBackBeforeTheNextBatch(t *testing.T) {
 			cfg.Broker = b
 			start := func() (*Keeper, func()) {
 				ctx, cancel := context.WithCancel(t.Context())
-				k, err := Open(ctx, cfg)
+				k, err := openKeeper(ctx, cfg)
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -21,7 +21,7 @@ func TestMarkOfALoss(t *testing.T) {
 			}
 		}
 	}
-	restarted, err := Open(t.Context(), cfg)
+	restarted, err := openKeeper(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}

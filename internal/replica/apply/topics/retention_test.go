@@ -49,7 +49,7 @@ func TestBrokerNeverGetsOlderSettings(t *testing.T) {
 		<-b.configured
 		k.Wait()
 
-		k, err := Open(t.Context(), cfg)
+		k, err := openKeeper(t.Context(), cfg)
 		if err != nil {
 			t.Fatal(err)
 		}

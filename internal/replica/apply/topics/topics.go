@@ -50,7 +50,6 @@ type Broker interface {
 type Config struct {
 	Self   int32 // this node's id
 	Broker Broker
-	File   *store.File
 	// Segments has the files from which topics are created. nil: there are none.
 	Segments *staging.Area
 	// AwaitDefaults says that SetDefaults will be called. Until then no settings are changed, and a
@@ -90,25 +89,30 @@ type Keeper struct {
 	catalog catalogProgress
 }
 
-// Open reads the stored bindings (catalog topic to broker topic id). Work in the background ends with the context.
-func Open(ctx context.Context, cfg Config) (k *Keeper, err error) {
-	k = &Keeper{ctx: ctx, broker: cfg.Broker, segments: cfg.Segments, log: cfg.Logger, self: cfg.Self, changing: semaphore.NewWeighted(changesAtOnce),
+// New returns a keeper that has no topics until Open.
+func New(cfg Config) *Keeper {
+	return &Keeper{broker: cfg.Broker, segments: cfg.Segments, log: cfg.Logger, self: cfg.Self, changing: semaphore.NewWeighted(changesAtOnce),
 		bound:    storedBindings{notesOf: cfg.Notes},
 		defaults: brokerDefaults{awaited: cfg.AwaitDefaults},
 		permits:  make(map[uint64]*topicPermits), catalog: newCatalogProgress(), closed: make(map[uint64]bool),
 		want: make(map[uint64]*fsm.Open), names: make(map[string]*nameOwner), compacted: make(map[uint64]*atomic.Bool),
 		live: make(map[uint64]Binding), gaps: gapMarks{onlyLost: make(map[uint64]bool)}, freeing: make(map[uint64]*appendBlock), uuids: make(map[[16]byte]int),
 		configs: configProgress{seen: make(map[uint64]seenConfig), sending: make(map[uint64]bool), handedBack: make(map[uint64]*appendBlock)}}
-	if k.bound.Table, err = store.OpenTable[uint64](cfg.File, "bindings", store.JSON[Binding]()); err != nil {
-		return nil, err
+}
+
+// Open reads the stored bindings (catalog topic to broker topic id). Work in the background ends with the context.
+func (k *Keeper) Open(ctx context.Context, file *store.File) (err error) {
+	k.ctx = ctx
+	if k.bound.Table, err = store.OpenTable[uint64](file, "bindings", store.JSON[Binding]()); err != nil {
+		return err
 	}
-	if k.gaps.stored, err = store.OpenTable[fsm.TP](cfg.File, "compacted", store.JSON[bool]()); err != nil {
-		return nil, err
+	if k.gaps.stored, err = store.OpenTable[fsm.TP](file, "compacted", store.JSON[bool]()); err != nil {
+		return err
 	}
 	pruned := &k.bound.pruned
 	pruned.keep = keptGone
-	if pruned.ranges, err = store.OpenTable[uint64](cfg.File, "pruned", store.JSON[idRanges]()); err != nil {
-		return nil, err
+	if pruned.ranges, err = store.OpenTable[uint64](file, "pruned", store.JSON[idRanges]()); err != nil {
+		return err
 	}
 	for id, b := range k.bound.All() {
 		pruned.lastDeletion.Store(max(pruned.lastDeletion.Load(), b.Deletion))
@@ -135,7 +139,7 @@ func Open(ctx context.Context, cfg Config) (k *Keeper, err error) {
 			k.wg.Go(func() { k.restoreLockstepConfig(id) })
 		}
 	}
-	return k, nil
+	return nil
 }
 
 // Wait waits for the background work to end. Cancel the context of Open first.

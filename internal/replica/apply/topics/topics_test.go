@@ -70,15 +70,15 @@ func (k *Keeper) trustedReader() LogReader {
 }
 
 // newKeeper returns a keeper with an empty broker and an empty file.
-func newKeeper(t *testing.T) (*Keeper, *memoryBroker, Config) {
+func newKeeper(t *testing.T) (*Keeper, *memoryBroker, keeperConfig) {
 	t.Helper()
 	file, err := store.Open(filepath.Join(t.TempDir(), "bindings.db"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	b := &memoryBroker{topics: make(map[string]broker.TopicInfo), configured: make(chan map[string]string, 10)}
-	cfg := Config{Broker: b, File: file, Logger: hclog.NewNullLogger()}
-	k, err := Open(t.Context(), cfg)
+	cfg := keeperConfig{Config{Broker: b, Logger: hclog.NewNullLogger()}, file}
+	k, err := openKeeper(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -237,7 +237,7 @@ func TestCompactionMarkBeforeTheDefaultsAreKnown(t *testing.T) {
 			t.Fatalf("known: %t, %v", known, err)
 		}
 	}
-	restarted, err := Open(t.Context(), cfg)
+	restarted, err := openKeeper(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -251,7 +251,7 @@ func TestTopicWithItsOwnPolicyIsNotCompacted(t *testing.T) {
 	_, _, cfg := newKeeper(t)
 	cfg.AwaitDefaults = true
 	for _, when := range []string{"at once", "after a restart"} {
-		k, err := Open(t.Context(), cfg)
+		k, err := openKeeper(t.Context(), cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -268,4 +268,14 @@ func TestTopicWithItsOwnPolicyIsNotCompacted(t *testing.T) {
 			t.Errorf("%s it counts as compacted", when)
 		}
 	}
+}
+
+type keeperConfig struct {
+	Config
+	File *store.File
+}
+
+func openKeeper(ctx context.Context, cfg keeperConfig) (*Keeper, error) {
+	k := New(cfg.Config)
+	return k, k.Open(ctx, cfg.File)
 }

@@ -1,14 +1,15 @@
-package apply
+package rebuild
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"lockstep/fsm"
 	"lockstep/internal/replica/apply/topics"
+	"lockstep/internal/replica/repair"
 	"lockstep/internal/replica/saved"
 	"lockstep/internal/sys/failpoint"
 	"lockstep/internal/sys/watch"
@@ -31,49 +32,29 @@ import (
 // holdTimeout ends an attempt whose broker is down, so that the rebuild lock is free for other nodes.
 const holdTimeout = time.Minute
 
-// Damage is a topic with quarantined partitions on this node.
-type Damage struct {
-	Topic      uint64
-	Name       string
-	Partitions []PartitionStatus // quarantined
-	Begun      bool              // a rebuild began, so the old replica may be gone
-	Conflict   string            // why the rebuild needs an operator's request; empty if it does not
+var (
+	// ErrNotQuarantined is returned when a topic that is not quarantined is rebuilt.
+	ErrNotQuarantined = errors.New("partition is not quarantined on this node")
+	// ErrNotOpen is returned when this node does not hold a topic or a partition.
+	ErrNotOpen = errors.New("partition is not open on this node")
+)
+
+// Rebuilder rebuilds the local broker's topics. Any goroutine may call its methods after the applier is open.
+type Rebuilder struct {
+	*Local
+	Context  context.Context // ends when the node stops
+	Fetcher  *repair.Fetcher
+	Scrubber *repair.Scrubber
+	Saved    *saved.Store // gets the records that no other broker has
+	Searched saved.Broker // the connections on which those records are read
+	// ReadPeer reads the records with which they are compared. It is repair.Fetcher.ReadComplete.
+	ReadPeer func(ctx context.Context, tp fsm.TP, from int64) (repair.Stretch, error)
+
+	refills refills
 }
 
-// Damaged lists the topics with quarantined partitions or an unfinished rebuild. Any goroutine
-// may call it after Open.
-func (a *Applier) Damaged() []Damage {
-	a.mu.RLock()
-	by := make(map[uint64]*Damage)
-	for tp, l := range a.lanes {
-		begun := a.notes.quarantines.Rebuilding(tp.Topic)
-		_, offline := l.status()
-		quarantined := offline != nil && State(offline.State).quarantined()
-		if !quarantined && !begun {
-			continue
-		}
-		d := by[tp.Topic]
-		if d == nil {
-			d = &Damage{Topic: tp.Topic, Name: l.name, Begun: begun}
-			by[tp.Topic] = d
-		}
-		if quarantined {
-			d.Partitions = append(d.Partitions, *offline)
-		}
-	}
-	a.mu.RUnlock()
-	out := make([]Damage, 0, len(by))
-	for _, d := range by {
-		d.Conflict = a.conflictOf(d.Topic)
-		slices.SortFunc(d.Partitions, func(a, b PartitionStatus) int { return cmp.Compare(a.Partition, b.Partition) })
-		out = append(out, *d)
-	}
-	slices.SortFunc(out, func(a, b Damage) int { return cmp.Compare(a.Topic, b.Topic) })
-	return out
-}
-
-// RebuildOptions say what an operator has allowed a rebuild to do.
-type RebuildOptions struct {
+// Options say what an operator has allowed a rebuild to do.
+type Options struct {
 	Requested bool // by an operator, so records are saved beyond recovery.save_bytes
 	Force     bool // also replace a non-empty topic that this node did not create
 	Discard   bool // do not save the records that no other broker has
@@ -90,15 +71,15 @@ type RebuildOptions struct {
 // saves the records that no other broker has. It returns once the new topic's id is stored, before any copying, and may be called
 // again after an error. The caller holds the topic's rebuild lock (fsm.TakeRebuild), and has checked that the other replicas are
 // complete.
-func (a *Applier) Rebuild(ctx context.Context, topic uint64, o RebuildOptions) error {
+func (r *Rebuilder) Rebuild(ctx context.Context, topic uint64, o Options) error {
 	ctx, cancel := context.WithCancelCause(ctx)
-	defer context.AfterFunc(a.ctx, func() { cancel(ErrClosed) })()
+	defer context.AfterFunc(r.Context, func() { cancel(context.Cause(r.Context)) })()
 	defer cancel(nil)
 
-	search := a.beginSearch(topic, o)
+	search := r.beginSearch(topic, o)
 	if search != nil {
 		defer o.Unfinished.Keep(search)
-		if err := a.searchUnlocked(ctx, topic, search, o); err != nil {
+		if err := r.searchUnlocked(ctx, topic, search, o); err != nil {
 			return err
 		}
 	}
@@ -110,11 +91,11 @@ func (a *Applier) Rebuild(ctx context.Context, topic uint64, o RebuildOptions) e
 	}
 
 	// A conflict may have been found during the search.
-	if why := a.conflictOf(topic); why != "" && !o.Requested && !a.notes.quarantines.Rebuilding(topic) {
+	if why := repair.WhyManual(r.Replicas.Conflicts(), topic); why != "" && !o.Requested && !r.Notes.Quarantines.Rebuilding(topic) {
 		return errors.New(why)
 	}
 
-	held, err := a.holdToRebuild(ctx, topic, o.Force)
+	held, err := r.holdToRebuild(ctx, topic, o.Force)
 	if err != nil {
 		return err
 	}
@@ -127,22 +108,22 @@ func (a *Applier) Rebuild(ctx context.Context, topic uint64, o RebuildOptions) e
 	}
 
 	want := held.Open
-	if err := a.recreateTopic(ctx, held); err != nil {
+	if err := r.recreateTopic(ctx, held); err != nil {
 		return fmt.Errorf("rebuild topic %s: %w", want.Name, err)
 	}
-	for _, l := range a.lanesOf(topic) {
-		l.endQuarantine()
+	for _, replica := range r.Replicas.OfTopic(topic) {
+		replica.EndQuarantine()
 	}
-	a.log.Info("created the topic again on the broker: its partitions are copied from the other nodes' brokers", "topic", want.Name)
+	r.Log.Info("created the topic again on the broker: its partitions are copied from the other nodes' brokers", "topic", want.Name)
 	return nil
 }
 
 // holdToRebuild locks the name of a topic that may be rebuilt now.
-func (a *Applier) holdToRebuild(ctx context.Context, topic uint64, force bool) (*topics.Locked, error) {
+func (r *Rebuilder) holdToRebuild(ctx context.Context, topic uint64, force bool) (*topics.Locked, error) {
 	ctx, cancel := context.WithTimeout(ctx, holdTimeout)
 	defer cancel()
 
-	held, err := a.topics.Hold(ctx, topic)
+	held, err := r.Topics.Hold(ctx, topic)
 	if errors.Is(err, topics.ErrDeleted) {
 		return nil, ErrNotOpen
 	}
@@ -150,21 +131,21 @@ func (a *Applier) holdToRebuild(ctx context.Context, topic uint64, force bool) (
 		return nil, err
 	}
 
-	if err := a.checkRebuild(ctx, held, force); err != nil {
+	if err := r.checkRebuild(ctx, held, force); err != nil {
 		held.Release()
 		return nil, err
 	}
 	return held, nil
 }
 
-func (a *Applier) checkRebuild(ctx context.Context, held *topics.Locked, force bool) error {
+func (r *Rebuilder) checkRebuild(ctx context.Context, held *topics.Locked, force bool) error {
 	topic := held.Open.Topic
-	begun := a.notes.quarantines.Rebuilding(topic)
-	if !begun && len(a.notes.quarantines.OfTopic(topic)) == 0 && !slices.ContainsFunc(a.lanesOf(topic), (*lane).isQuarantined) {
+	begun := r.Notes.Quarantines.Rebuilding(topic)
+	if !begun && len(r.Notes.Quarantines.OfTopic(topic)) == 0 && !slices.ContainsFunc(r.Replicas.OfTopic(topic), isQuarantined) {
 		return ErrNotQuarantined
 	}
 
-	if err := a.cfg.Broker.WaitUp(ctx); err != nil {
+	if err := r.Broker.WaitUp(ctx); err != nil {
 		return err
 	}
 	if !force && !begun {
@@ -172,51 +153,51 @@ func (a *Applier) checkRebuild(ctx context.Context, held *topics.Locked, force b
 			return err
 		}
 	}
-	if err := a.checkpointsPassLost(topic); err != nil {
+	if err := r.checkpointsPassLost(topic); err != nil {
 		return err
 	}
-	return a.awaitQuarantined(ctx, topic)
+	return r.awaitQuarantined(ctx, topic)
 }
 
 // recreateTopic deletes the topic on the broker and creates it again. Its quarantined lanes wait.
-func (a *Applier) recreateTopic(ctx context.Context, held *topics.Locked) error {
+func (r *Rebuilder) recreateTopic(ctx context.Context, held *topics.Locked) error {
 	want := held.Open
 	failpoint.Hit(failpoint.RebuildBefore)
-	if err := a.notes.quarantines.BeginRebuild(want.Topic); err != nil {
+	if err := r.Notes.Quarantines.BeginRebuild(want.Topic); err != nil {
 		return err
 	}
 	failpoint.Hit(failpoint.RebuildMarked)
-	a.log.Warn("rebuilding a quarantined topic: its replica on this broker is deleted", "topic", want.Name,
-		"quarantined", len(a.notes.quarantines.OfTopic(want.Topic)))
-	for _, l := range a.lanesOf(want.Topic) {
-		l.showRebuilding()
+	r.Log.Warn("rebuilding a quarantined topic: its replica on this broker is deleted", "topic", want.Name,
+		"quarantined", len(r.Notes.Quarantines.OfTopic(want.Topic)))
+	for _, replica := range r.Replicas.OfTopic(want.Topic) {
+		replica.ShowRebuilding()
 	}
 	if err := held.Recreate(ctx); err != nil {
 		return err
 	}
 	failpoint.Hit(failpoint.RebuildCreated)
-	err := a.notes.quarantines.EndTopic(want.Topic)
+	err := r.Notes.Quarantines.EndTopic(want.Topic)
 	failpoint.Hit(failpoint.RebuildAfter)
 	return err
 }
 
 // awaitQuarantined waits until every requested quarantine of the topic has begun. Otherwise a lane could quarantine the new
 // replica for damage that was found in the old one.
-func (a *Applier) awaitQuarantined(ctx context.Context, topic uint64) error {
-	for range watch.Changes(ctx, a.changes.Changed) {
-		starting := 0
-		for _, l := range a.lanesOf(topic) {
-			_, noted := a.notes.quarantines.Get(l.tp)
-			l.mu.Lock()
-			at := l.shown.state.inactive()
-			if !at && (noted || l.quarantine.pending != "") {
-				starting++
-			}
-			l.mu.Unlock()
+func (r *Rebuilder) awaitQuarantined(ctx context.Context, topic uint64) error {
+	isStarting := func(replica repair.Replica) bool {
+		_, noted := r.Notes.Quarantines.Get(replica.TP())
+		s := replica.Standing()
+		if s.Quarantined || s.Closed {
+			return false
 		}
-		if starting == 0 {
+		return noted || s.Fault != ""
+	}
+	for range watch.Changes(ctx, r.Changes.Changed) {
+		if !slices.ContainsFunc(r.Replicas.OfTopic(topic), isStarting) {
 			return nil
 		}
 	}
 	return context.Cause(ctx)
 }
+
+func isQuarantined(replica repair.Replica) bool { return replica.Standing().Quarantined }

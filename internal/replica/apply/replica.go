@@ -1,26 +1,16 @@
 package apply
 
 import (
-	"cmp"
-	"context"
-	"errors"
 	"fmt"
 	"slices"
 
 	"lockstep/fsm"
-	"lockstep/internal/broker"
 	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/replica/repair"
 )
 
-// repairLane adapts a lane to package repair. Any goroutine may call its methods.
+// repairLane implements repair.Replica for a lane. Any goroutine may call its methods.
 type repairLane struct{ l *lane }
-
-var (
-	_ repair.CopyTarget  = repairLane{}
-	_ repair.KeySource   = repairLane{}
-	_ repair.ScrubTarget = repairLane{}
-)
 
 func (r repairLane) TP() fsm.TP                    { return r.l.tp }
 func (r repairLane) Topic() string                 { return r.l.name }
@@ -102,61 +92,20 @@ func (r repairLane) Reconnect(reason string) {
 	r.l.requests.interrupt(fmt.Errorf("%s: %w", reason, errReconnect))
 }
 
-// scrubHost adapts the applier to the scrub.
-type scrubHost struct{ a *Applier }
+func (r repairLane) Trust() *repair.ReplicaTrust { return r.l.copying.trust }
+func (r repairLane) ShowRebuilding()             { r.l.showRebuilding() }
+func (r repairLane) EndQuarantine()              { r.l.endQuarantine() }
 
-func (h scrubHost) Partitions() []repair.ScrubTarget {
-	h.a.mu.RLock()
-	defer h.a.mu.RUnlock()
-	out := make([]repair.ScrubTarget, 0, len(h.a.lanes))
-	for _, l := range h.a.lanes {
-		out = append(out, repairLane{l})
+func (r repairLane) Standing() repair.Standing {
+	l := r.l
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	state := l.shown.state
+	s := repair.Standing{Serves: l.serves(), Copying: state == StateCopying, Refused: state == StateRefused, Quarantined: state.quarantined(),
+		Rebuilding: state == StateRebuilding, Closed: state == StateClosed, Fault: l.quarantine.pending,
+		Acknowledged: max(l.progress.maxAcked, l.clients.promises.End), LogStart: l.start.want}
+	if s.Quarantined {
+		s.Fault = l.shown.reason
 	}
-	return out
-}
-
-func (h scrubHost) CheckTopic(ctx context.Context, tp fsm.TP) {
-	l := h.a.lane(tp)
-	if l == nil {
-		return
-	}
-	before, _, served := repairLane{l}.View()
-	b, bound := h.a.topics.Binding(tp.Topic)
-	info, err := h.a.cfg.Broker.Topic(ctx, l.name)
-	if err != nil && !errors.Is(err, broker.ErrNoTopic) || err == nil && bound && info.UUID == b.UUID {
-		return
-	}
-	if now, _, serves := (repairLane{l}).View(); !served || !serves || now != before {
-		return
-	}
-	h.a.log.Named("scrub").Warn("the broker's topic is not the one that this node created: reconnecting its partitions", "topic", l.name)
-	for _, o := range h.a.lanesOf(tp.Topic) {
-		repairLane{o}.Reconnect("the broker's topic was deleted or replaced")
-	}
-}
-
-func (h scrubHost) ForgetDeletedTopics() {
-	for _, topic := range h.a.notes.quarantines.Topics() {
-		if b, _ := h.a.topics.Binding(topic); !b.Gone {
-			continue
-		}
-		if err := h.a.notes.quarantines.EndTopic(topic); err != nil {
-			h.a.log.Warn("cannot delete the quarantines of a deleted topic", "error", err)
-			return
-		}
-	}
-}
-
-// lanesOf returns the lanes of a topic, ordered by partition.
-func (a *Applier) lanesOf(topic uint64) []*lane {
-	a.mu.RLock()
-	defer a.mu.RUnlock()
-	var out []*lane
-	for tp, l := range a.lanes {
-		if tp.Topic == topic {
-			out = append(out, l)
-		}
-	}
-	slices.SortFunc(out, func(a, b *lane) int { return cmp.Compare(a.tp.Partition, b.tp.Partition) })
-	return out
+	return s
 }

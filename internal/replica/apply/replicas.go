@@ -1,0 +1,141 @@
+package apply
+
+import (
+	"cmp"
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/internal/replica/repair"
+)
+
+// Replicas gives the components that copy, verify and rebuild replicas access to the lanes. Any goroutine may call its methods
+// after Open.
+type Replicas struct{ a *Applier }
+
+// Replicas returns that part of the applier.
+func (a *Applier) Replicas() Replicas { return Replicas{a} }
+
+// Find returns nil if this node does not hold the partition.
+func (r Replicas) Find(tp fsm.TP) repair.Replica {
+	if l := r.a.lane(tp); l != nil {
+		return repairLane{l}
+	}
+	return nil
+}
+
+// Source is Find for a copy to another node.
+func (r Replicas) Source(tp fsm.TP) repair.KeySource { return r.Find(tp) }
+
+// OfTopic returns the replicas of a topic, ordered by partition.
+func (r Replicas) OfTopic(topic uint64) (out []repair.Replica) {
+	for _, l := range r.a.lanesOf(topic) {
+		out = append(out, repairLane{l})
+	}
+	return out
+}
+
+// Partitions returns all replicas.
+func (r Replicas) Partitions() []repair.ScrubTarget {
+	r.a.mu.RLock()
+	defer r.a.mu.RUnlock()
+	out := make([]repair.ScrubTarget, 0, len(r.a.lanes))
+	for _, l := range r.a.lanes {
+		out = append(out, repairLane{l})
+	}
+	return out
+}
+
+// lanesOf returns the lanes of a topic, ordered by partition.
+func (a *Applier) lanesOf(topic uint64) []*lane {
+	a.mu.RLock()
+	defer a.mu.RUnlock()
+	var out []*lane
+	for tp, l := range a.lanes {
+		if tp.Topic == topic {
+			out = append(out, l)
+		}
+	}
+	slices.SortFunc(out, func(a, b *lane) int { return cmp.Compare(a.tp.Partition, b.tp.Partition) })
+	return out
+}
+
+// Idle reports whether a topic's replicas are served, and no batch is on its way to them.
+func (r Replicas) Idle(topic uint64) bool {
+	return !slices.ContainsFunc(r.a.lanesOf(topic), func(l *lane) bool {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		return !l.serves() || l.queue.Load.Batches > 0
+	})
+}
+
+// Transactions reports whether a partition's log has had transactions, and where the flat part of the local broker's copy ends.
+func (r Replicas) Transactions(tp fsm.TP) (had bool, flatEnd int64) {
+	replica := r.Find(tp)
+	if replica == nil {
+		return false, 0
+	}
+	return replica.HadTransactions(), replica.FlatEnd()
+}
+
+// Conflicts returns the key conflicts of the partitions that this node hosts. It may be called before Open.
+func (r Replicas) Conflicts() (all []repair.KeyConflict) {
+	if r.a.notes.Conflicts == nil {
+		return nil
+	}
+
+	for _, c := range r.a.notes.Conflicts.All() {
+		all = append(all, c.KeyConflict)
+	}
+	return slices.DeleteFunc(all, func(c repair.KeyConflict) bool { return r.a.lane(c.TP()) == nil || r.a.cfg.Away(c.TP()) })
+}
+
+// Restart makes a Raft group's feeder drop its lanes, and begin at the checkpoint again.
+func (r Replicas) Restart(group uint32) { r.a.feeders[group].requestRestart() }
+
+// RestartAll is Restart for all Raft groups.
+func (r Replicas) RestartAll() {
+	for _, f := range r.a.feeders {
+		f.requestRestart()
+	}
+}
+
+// Damage is a topic with quarantined partitions on this node.
+type Damage struct {
+	Topic      uint64
+	Name       string
+	Partitions []PartitionStatus // quarantined
+	Begun      bool              // a rebuild began, so the old replica may be gone
+	Conflict   string            // why the rebuild needs an operator's request; empty if it does not
+}
+
+// Damaged lists the topics with quarantined partitions or an unfinished rebuild.
+func (r Replicas) Damaged() []Damage {
+	a := r.a
+	a.mu.RLock()
+	by := make(map[uint64]*Damage)
+	for tp, l := range a.lanes {
+		begun := a.notes.Quarantines.Rebuilding(tp.Topic)
+		_, offline := l.status()
+		quarantined := offline != nil && State(offline.State).quarantined()
+		if !quarantined && !begun {
+			continue
+		}
+		d := by[tp.Topic]
+		if d == nil {
+			d = &Damage{Topic: tp.Topic, Name: l.name, Begun: begun}
+			by[tp.Topic] = d
+		}
+		if quarantined {
+			d.Partitions = append(d.Partitions, *offline)
+		}
+	}
+	a.mu.RUnlock()
+	out := make([]Damage, 0, len(by))
+	for _, d := range by {
+		d.Conflict = repair.WhyManual(r.Conflicts(), d.Topic)
+		slices.SortFunc(d.Partitions, func(a, b PartitionStatus) int { return cmp.Compare(a.Partition, b.Partition) })
+		out = append(out, *d)
+	}
+	slices.SortFunc(out, func(a, b Damage) int { return cmp.Compare(a.Topic, b.Topic) })
+	return out
+}

@@ -1,0 +1,54 @@
+package rebuild
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/watch"
+)
+
+// Verify is repair.Scrubber.Verify for this node's replicas.
+func (r *Rebuilder) Verify(ctx context.Context, req repair.VerifyRequest) repair.VerifyResponse {
+	response := r.Scrubber.Verify(ctx, req, r.Fetcher, func(tp fsm.TP) repair.ScrubTarget { return r.Replicas.Find(tp) })
+	for topic, proofs := range response.Proofs {
+		for i, p := range proofs {
+			if replica := r.Replicas.Find(fsm.TP{Topic: topic, Partition: p.Partition}); replica != nil && !p.Ready {
+				r.explain(ctx, replica, &proofs[i])
+			}
+		}
+	}
+	return response
+}
+
+// explain completes the report on a replica that is not ready, by saying whether the replica is dispensable or still catching up.
+// Another node needs to know this to decide whether it may rebuild its own replica.
+func (r *Rebuilder) explain(ctx context.Context, replica repair.Replica, p *repair.PartitionProof) {
+	s := replica.Standing()
+	if s.Fault != "" {
+		p.Dispensable = r.isDispensable(ctx, replica)
+	} else {
+		p.Filling = !s.Refused && !s.Closed
+	}
+}
+
+// Verified repeats Verify until a topic is read up to its present log ends, or the context ends. Nodes of older builds ask
+// in this way.
+func (r *Rebuilder) Verified(ctx context.Context, topic uint64) []repair.PartitionProof {
+	var logs []repair.LogToVerify
+	for _, replica := range r.Replicas.OfTopic(topic) {
+		if want := replica.Committed(); want != nil {
+			logs = append(logs, repair.LogToVerify{TP: replica.TP(), End: want.NextOffset})
+		}
+	}
+
+	for began := time.Now(); ; {
+		proofs := r.Verify(ctx, repair.VerifyRequest{Waited: time.Since(began), Logs: logs}).Proofs[topic]
+		pending := slices.ContainsFunc(proofs, func(p repair.PartitionProof) bool { return p.Pending })
+		if !pending || !watch.Pause(ctx, 100*time.Millisecond) {
+			return proofs
+		}
+	}
+}
