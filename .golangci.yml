@@ -86,7 +86,7 @@ linters:
             - {pkg: lockstep/proxy/, desc: "rights asks the broker through an interface of its own, and knows no handler"}
         topicsettings:
           list-mode: lax
-          files: ["${base-path}/internal/kafkaconfig/topicsettings/**"]
+          files: ["${base-path}/proxy/topicsettings/**"]
           deny:
             - {pkg: lockstep/proxy/, desc: "topicsettings knows values, not requests"}
         proxy-client:

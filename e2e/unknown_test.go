@@ -14,9 +14,9 @@ import (
 	"lockstep/e2e/harness"
 	"lockstep/internal/broker"
 	"lockstep/internal/kafkaconfig/groupconfig"
-	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/internal/ops/brokersettings"
 	"lockstep/kafkawire"
+	"lockstep/proxy/topicsettings"
 )
 
 const judgedFile = "testdata/judged.txt"

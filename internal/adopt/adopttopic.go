@@ -10,9 +10,9 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
-	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/internal/replica/foreigntopics"
 	"lockstep/internal/sys/quorum"
+	"lockstep/proxy/topicsettings"
 	"lockstep/transport/peercall"
 )
 

@@ -56,6 +56,6 @@
 // much as backup.bytes_per_second allows in 20 hours. In a larger generation, damage that occurs after an object's first reading
 // may be found days later, or only by lockstep backup verify.
 //
-// This folder may import adopt, broker, cluster, configs, fsm, groups, kafkaconfig, kafkawire, raft, replica, security, segment,
-// sys, transport.
+// This folder may import adopt, broker, cluster, configs, fsm, groups, kafkaconfig, kafkawire, proxy, raft, replica, security,
+// segment, sys, transport.
 package backup

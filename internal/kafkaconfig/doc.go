@@ -1,6 +1,6 @@
-// Package kafkaconfig has the names of Kafka's configs. topicsettings and groupconfig have the defaults and bounds of topic and
-// group configs, and synonyms maps them to the broker settings that supply their defaults. Lockstep's own settings are in
-// configs.
+// Package kafkaconfig has the names of Kafka's configs. groupconfig has the defaults and bounds of group configs, and synonyms
+// maps configs to the broker settings that supply their defaults. The defaults and bounds of topic configs are in
+// proxy/topicsettings, and Lockstep's own settings are in configs.
 //
-// This folder may import proxy.
+// This folder may import no other.
 package kafkaconfig

@@ -17,9 +17,9 @@ import (
 	"lockstep/internal/broker"
 	"lockstep/internal/cluster/diskspace"
 	"lockstep/internal/cluster/monitor"
-	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/internal/requests"
 	"lockstep/internal/security/aclsync"
+	"lockstep/proxy/topicsettings"
 	"lockstep/transport"
 	"lockstep/transport/peercall"
 )

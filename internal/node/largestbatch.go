@@ -12,8 +12,8 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/kafkaconfig/synonyms"
-	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/internal/sys/finding"
+	"lockstep/proxy/topicsettings"
 )
 
 // requestHeadroom is what a request to a broker may have beside its largest batch.

@@ -12,12 +12,12 @@ import (
 	"lockstep/internal/cluster/logrescue"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/kafkaconfig"
-	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/saved"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
+	"lockstep/proxy/topicsettings"
 	"lockstep/transport"
 	"lockstep/transport/peercall"
 )

@@ -9,10 +9,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/kafkaconfig"
-	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
 	"lockstep/proxy/rights"
+	"lockstep/proxy/topicsettings"
 )
 
 // IncrementalAlterConfigs 0 to 1 and AlterConfigs 0 to 2.

@@ -10,11 +10,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
 	"lockstep/proxy/rights"
+	"lockstep/proxy/topicsettings"
 )
 
 // MaxNewPartitions is how many partitions one request may create. It matches QuorumController's records-per-operation limit.

@@ -8,9 +8,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/proxy"
 	"lockstep/proxy/memory"
+	"lockstep/proxy/topicsettings"
 )
 
 // MaxDescribedPartitions is the most that a page of DescribeTopicPartitions has.

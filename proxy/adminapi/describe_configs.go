@@ -10,10 +10,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/kafkaconfig"
-	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
 	"lockstep/proxy/rights"
+	"lockstep/proxy/topicsettings"
 )
 
 // DescribeConfigs 1 to 4.

@@ -10,12 +10,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/memory"
 	"lockstep/proxy/rights"
+	"lockstep/proxy/topicsettings"
 	"lockstep/proxy/upstream"
 )
 

@@ -14,12 +14,12 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/internal/security/hostrules"
 	"lockstep/internal/security/quota"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/rights"
+	"lockstep/proxy/topicsettings"
 )
 
 // Config is everything a Server is made of besides the Cluster and the Producer. Its functions are

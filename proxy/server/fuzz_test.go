@@ -16,10 +16,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/internal/testkit/wiretest"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
+	"lockstep/proxy/topicsettings"
 )
 
 // fuzzCluster keeps its one topic whatever is asked.

@@ -8,9 +8,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/internal/kafkaconfig"
-	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
+	"lockstep/proxy/topicsettings"
 )
 
 // topicRules is what a topic's configs require of batches. Parsing the configs takes longer than checking a small

@@ -6,9 +6,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/proxy"
 	"lockstep/proxy/adminapi"
+	"lockstep/proxy/topicsettings"
 )
 
 // TestReplicasOfNewTopics: the cluster shows as many replicas as the client asked for, or as the

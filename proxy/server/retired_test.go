@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/kafkaconfig/topicsettings"
+	"lockstep/proxy/topicsettings"
 )
 
 // Applications of Kafka 2 and 3 send configs that the broker, a Kafka 4, refuses.

@@ -12,7 +12,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/internal/security/quota"
 	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
@@ -22,6 +21,7 @@ import (
 	"lockstep/proxy/groupapi"
 	"lockstep/proxy/memory"
 	"lockstep/proxy/shareapi"
+	"lockstep/proxy/topicsettings"
 	"lockstep/proxy/transactionapi"
 )
 

@@ -9,9 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
+	"lockstep/proxy/topicsettings"
 )
 
 // noSettings are those of brokers that set nothing.

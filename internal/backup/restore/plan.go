@@ -17,8 +17,8 @@ import (
 	"lockstep/internal/broker"
 	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/kafkaconfig/synonyms"
-	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/internal/sys/progress"
+	"lockstep/proxy/topicsettings"
 )
 
 // Plan describes what a restore will do. The node keeps it in data_dir until the restore has ended.

@@ -10,9 +10,9 @@ import (
 
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
-	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/internal/replica/offsetgap"
 	"lockstep/kafkawire"
+	"lockstep/proxy/topicsettings"
 )
 
 // Request is what an operator asks for.

@@ -19,9 +19,9 @@ import (
 	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/kafkaconfig/groupconfig"
 	"lockstep/internal/kafkaconfig/synonyms"
-	"lockstep/internal/kafkaconfig/topicsettings"
 	"lockstep/internal/ops/brokersettings"
 	"lockstep/internal/sys/words"
+	"lockstep/proxy/topicsettings"
 )
 
 // Broker is the part of broker.Admin that Find reads.
