@@ -277,7 +277,7 @@ linters:
             - {pkg: github.com/spf13/cobra, desc: "flags and printing belong to cmd/lockstep"}
         brokersettings:
           list-mode: lax
-          files: ["${base-path}/internal/ops/brokersettings/**", "!$test"]
+          files: ["${base-path}/internal/adopt/brokersettings/**", "!$test"]
           allow: [lockstep/configs, lockstep/internal/kafkaconfig, lockstep/internal/sys/shell]
           deny:
             - {pkg: lockstep/, desc: "brokersettings judges a map, wherever it came from"}

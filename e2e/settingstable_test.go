@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"lockstep/e2e/harness"
-	"lockstep/internal/ops/brokersettings"
+	"lockstep/internal/adopt/brokersettings"
 )
 
 // olderKafka is the last release with the settings of Kafka 3.

@@ -12,9 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/e2e/harness"
+	"lockstep/internal/adopt/brokersettings"
 	"lockstep/internal/broker"
 	"lockstep/internal/kafkaconfig/groupconfig"
-	"lockstep/internal/ops/brokersettings"
 	"lockstep/kafkawire"
 	"lockstep/proxy/topicsettings"
 )

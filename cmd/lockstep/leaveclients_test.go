@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/node/leaving"
+	"lockstep/internal/adopt/leaving"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/sys/watch"
 )

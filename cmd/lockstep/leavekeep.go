@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/internal/node/leaving"
+	"lockstep/internal/adopt/leaving"
 	"lockstep/internal/ops/migrate"
 )
 

@@ -15,8 +15,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/configs"
+	"lockstep/internal/adopt/leaving"
 	"lockstep/internal/node"
-	"lockstep/internal/node/leaving"
 	"lockstep/internal/sys/logqueue"
 	"lockstep/internal/sys/maxprocs"
 	"lockstep/internal/sys/timerslack"

@@ -62,5 +62,10 @@
 // If the doctor cannot save its scan, that is a warning, and an error above 2 GiB of records. The node deletes the file after
 // the migration.
 //
-// This folder may import broker, cluster, fsm, kafkaconfig, proxy, raft, replica, security, sys, transport.
+// # Packages that the node and the commands share
+//
+// Package brokersettings knows what a migration does to each setting of the broker, and package ignored finds the configs that a
+// cluster will not obey. Package leaving records how far a node has come in leaving its cluster.
+//
+// This folder may import broker, cluster, configs, fsm, kafkaconfig, proxy, raft, replica, security, sys, transport.
 package adopt

@@ -8,7 +8,7 @@ import (
 	"syscall"
 
 	"lockstep/internal/adopt"
-	"lockstep/internal/node/leaving"
+	"lockstep/internal/adopt/leaving"
 	"lockstep/internal/ops/admin"
 )
 

@@ -7,10 +7,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/configs"
+	"lockstep/internal/adopt/leaving"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/cluster/topicdefaults"
-	"lockstep/internal/node/leaving"
 	"lockstep/internal/node/parts"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/transport"

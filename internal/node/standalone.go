@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/adopt/leaving"
 	"lockstep/internal/adopt/standalone"
 	"lockstep/internal/broker"
 	"lockstep/internal/cluster/safety"
-	"lockstep/internal/node/leaving"
 	"lockstep/proxy"
 )
 

@@ -6,9 +6,9 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/adopt"
+	"lockstep/internal/adopt/ignored"
 	"lockstep/internal/node/parts"
 	"lockstep/internal/node/prescanfile"
-	"lockstep/internal/ops/ignored"
 	"lockstep/internal/replica/foreigntopics"
 	"lockstep/internal/sys/finding"
 )

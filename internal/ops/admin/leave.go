@@ -12,8 +12,8 @@ import (
 
 	"lockstep/internal/adopt"
 	"lockstep/internal/adopt/exchange"
+	"lockstep/internal/adopt/leaving"
 	"lockstep/internal/adopt/readopt"
-	"lockstep/internal/node/leaving"
 )
 
 // Migration has what puts a node in front of a broker, replaces that broker, or takes the node away.

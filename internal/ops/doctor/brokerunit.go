@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"lockstep/configs"
-	"lockstep/internal/node/leaving"
+	"lockstep/internal/adopt/leaving"
 	"lockstep/internal/ops/cutoff"
 	"lockstep/internal/ops/setup"
 	"lockstep/internal/sys/shell"

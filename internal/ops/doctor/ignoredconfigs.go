@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"context"
 
+	"lockstep/internal/adopt/ignored"
 	"lockstep/internal/broker"
-	"lockstep/internal/ops/ignored"
 )
 
 const ignoredCheckName = "configs in use"

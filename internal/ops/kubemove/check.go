@@ -16,11 +16,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/configs"
+	"lockstep/internal/adopt/brokersettings"
+	"lockstep/internal/adopt/ignored"
 	"lockstep/internal/broker"
 	"lockstep/internal/node"
-	"lockstep/internal/ops/brokersettings"
 	"lockstep/internal/ops/doctor"
-	"lockstep/internal/ops/ignored"
 )
 
 // Takeover migrates the clients of an existing broker to node 1 of a Helm release.

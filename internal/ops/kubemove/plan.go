@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"lockstep/configs"
-	"lockstep/internal/ops/brokersettings"
+	"lockstep/internal/adopt/brokersettings"
 	"lockstep/internal/ops/kafkaconf"
 	"lockstep/kafkawire"
 )

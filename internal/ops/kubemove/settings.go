@@ -10,9 +10,9 @@ import (
 	"strings"
 
 	"lockstep/configs"
+	"lockstep/internal/adopt/brokersettings"
 	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/kafkaconfig/synonyms"
-	"lockstep/internal/ops/brokersettings"
 	"lockstep/internal/ops/kafkaconf"
 )
 

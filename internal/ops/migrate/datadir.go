@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"lockstep/internal/adopt/leaving"
 	"lockstep/internal/node/firstwrite"
-	"lockstep/internal/node/leaving"
 	"lockstep/internal/node/prescanfile"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/sys/durable"

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"lockstep/configs"
+	"lockstep/internal/adopt/leaving"
 	"lockstep/internal/node/firstwrite"
-	"lockstep/internal/node/leaving"
 	"lockstep/internal/node/prescanfile"
 )
 

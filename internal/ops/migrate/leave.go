@@ -11,7 +11,7 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/adopt"
-	"lockstep/internal/node/leaving"
+	"lockstep/internal/adopt/leaving"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/ops/doctor"
 	"lockstep/internal/ops/setup"

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"lockstep/internal/adopt"
+	"lockstep/internal/adopt/leaving"
 	"lockstep/internal/cluster/status"
-	"lockstep/internal/node/leaving"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/sys/progress"

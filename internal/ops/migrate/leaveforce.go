@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"lockstep/internal/adopt/leaving"
 	"lockstep/internal/adopt/standalone"
-	"lockstep/internal/node/leaving"
 	"lockstep/internal/raft/raftnode"
 )
 

@@ -12,10 +12,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/configs"
+	"lockstep/internal/adopt/leaving"
 	"lockstep/internal/adopt/standalone"
 	"lockstep/internal/broker"
 	"lockstep/internal/node"
-	"lockstep/internal/node/leaving"
 	"lockstep/internal/replica/apply/store"
 )
 

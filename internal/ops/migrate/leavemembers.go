@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"lockstep/internal/adopt/leaving"
 	"lockstep/internal/adopt/standalone"
 	"lockstep/internal/cluster/status"
-	"lockstep/internal/node/leaving"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/sys/watch"
 )

@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"lockstep/configs"
+	"lockstep/internal/adopt/ignored"
 	"lockstep/internal/broker"
-	"lockstep/internal/ops/ignored"
 	"lockstep/internal/ops/kafkaconf"
 )
 

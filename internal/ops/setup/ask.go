@@ -12,9 +12,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/adopt/ignored"
 	"lockstep/internal/broker"
 	"lockstep/internal/kafkaconfig"
-	"lockstep/internal/ops/ignored"
 	"lockstep/internal/ops/kafkaconf"
 )
 

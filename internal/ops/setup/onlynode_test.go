@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"lockstep/configs"
+	"lockstep/internal/adopt/leaving"
 	"lockstep/internal/backup/format"
-	"lockstep/internal/node/leaving"
 )
 
 // newOnlyNode writes the folder of a cluster of one with a backup.

@@ -11,9 +11,9 @@ import (
 	"strings"
 
 	"lockstep/configs"
+	"lockstep/internal/adopt/brokersettings"
+	"lockstep/internal/adopt/ignored"
 	"lockstep/internal/kafkaconfig/synonyms"
-	"lockstep/internal/ops/brokersettings"
-	"lockstep/internal/ops/ignored"
 	"lockstep/internal/ops/kafkaconf"
 	"lockstep/internal/sys/smallfile"
 )

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"lockstep/internal/adopt/brokersettings"
 	"lockstep/internal/broker"
-	"lockstep/internal/ops/brokersettings"
 	"lockstep/internal/ops/container"
 	"lockstep/internal/ops/kafkaconf"
 	"lockstep/internal/sys/smallfile"

@@ -4,8 +4,8 @@ import (
 	"path/filepath"
 
 	"lockstep/configs"
+	"lockstep/internal/adopt/leaving"
 	"lockstep/internal/node/firstwrite"
-	"lockstep/internal/node/leaving"
 	"lockstep/internal/raft/raftnode"
 )
 

@@ -13,7 +13,7 @@ import (
 	"syscall"
 
 	"lockstep/configs"
-	"lockstep/internal/ops/brokersettings"
+	"lockstep/internal/adopt/brokersettings"
 	"lockstep/internal/ops/kafkaconf"
 	"lockstep/internal/sys/smallfile"
 )

@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
+	"lockstep/internal/adopt/brokersettings"
 	"lockstep/internal/kafkaconfig"
-	"lockstep/internal/ops/brokersettings"
 	"lockstep/internal/ops/kafkaconf"
 )
 

@@ -15,11 +15,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/adopt/brokersettings"
 	"lockstep/internal/broker"
 	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/kafkaconfig/groupconfig"
 	"lockstep/internal/kafkaconfig/synonyms"
-	"lockstep/internal/ops/brokersettings"
 	"lockstep/internal/sys/words"
 	"lockstep/proxy/topicsettings"
 )
