@@ -1,6 +1,7 @@
 package node
 
 import (
+	"lockstep/internal/node/parts"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/ops/inventory"
 )
@@ -11,9 +12,13 @@ type adminPort struct {
 	inventory *inventory.Inventory
 }
 
-// newAdminPort takes a nil broker on a witness.
-func newAdminPort(cfg admin.Config, of inventory.Config, broker admin.Broker) *adminPort {
-	inv, p := inventory.New(of), of.Parts
+// newAdminPort takes a nil broker on a witness. It completes the inventory's Config with the parts.
+func newAdminPort(cfg admin.Config, p *parts.Parts, of inventory.Config, broker admin.Broker) *adminPort {
+	of.Monitor = p.Monitor
+	of.Requests = p.Requests
+	of.SharePartitions = p.SharePartitions
+	inv := inventory.New(of)
+
 	cluster := &admin.Cluster{Monitor: p.Monitor, Controller: p.Controller, Adopter: p.Adopter, Reporter: p.Reporter, LastHour: p.LastHour,
 		Divergence: p.Divergence, Inventory: inv}
 	return &adminPort{admin.New(cfg, cluster, of.Node, broker), inv}
@@ -30,5 +35,5 @@ func (p *adminPort) Close() error {
 }
 
 func (n *Node) inventoryConfig() inventory.Config {
-	return inventory.Config{Self: n.cfg.Node.ID, Node: n.raft, Parts: n.parts, Sizes: n.broker.space.PartitionSizes}
+	return inventory.Config{Self: n.cfg.Node.ID, Node: n.raft, Sizes: n.broker.space.PartitionSizes}
 }

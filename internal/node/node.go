@@ -203,7 +203,7 @@ func (n *Node) newAdmin() (*adminPort, error) {
 	if cfg.Backups = n.safe; n.safe.uploader != nil {
 		cfg.Metrics = append(cfg.Metrics, n.safe.uploader)
 	}
-	return newAdminPort(cfg, n.inventoryConfig(), n.broker), nil
+	return newAdminPort(cfg, n.parts, n.inventoryConfig(), n.broker), nil
 }
 
 // adminConfig returns the settings of the admin port that need no broker.

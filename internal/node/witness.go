@@ -37,7 +37,7 @@ func newWitness(c core) (Process, error) {
 	}
 	adminCfg.Metrics = append(adminCfg.Metrics, w.parts.Divergence)
 	adminCfg.Migration.Leaver = &leaver{stage: w.stage}
-	w.admin = newAdminPort(adminCfg, inventory.Config{Self: w.cfg.Node.ID, Node: w.raft, Parts: w.parts}, nil)
+	w.admin = newAdminPort(adminCfg, w.parts, inventory.Config{Self: w.cfg.Node.ID, Node: w.raft}, nil)
 	return w, nil
 }
 

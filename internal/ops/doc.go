@@ -6,5 +6,5 @@
 // migrate implements the command of that name and leave --keep-this-broker.
 //
 // This folder may import adopt, backup, broker, cluster, configs, docs, floating, fsm, groups, kafkaconfig, kafkawire, node, proxy, raft, replica,
-// security, segment, sys, transport.
+// requests, security, segment, sys, transport.
 package ops

@@ -61,7 +61,7 @@ type committedOffset struct {
 // gather reads committed offsets before log ends, as Kafka's tool does. In the other order a lag could be negative.
 func (inv *Inventory) gather(ctx context.Context) *facts {
 	node := inv.cfg.Node
-	monitor := inv.cfg.Parts.Monitor
+	monitor := inv.cfg.Monitor
 
 	f := &facts{origin: Origin{NodeID: inv.cfg.Self, Taken: time.Now()}}
 	f.origin.Stale = !inv.confirmCatalog(ctx)
@@ -71,7 +71,7 @@ func (inv *Inventory) gather(ctx context.Context) *facts {
 	defer cancel()
 
 	// Older nodes serve the backup's call for log ends too.
-	leaders := backup.Live{Self: inv.cfg.Self, Node: node, Monitor: monitor, SharePartitions: inv.cfg.Parts.SharePartitions}
+	leaders := backup.Live{Self: inv.cfg.Self, Node: node, Monitor: monitor, SharePartitions: inv.cfg.SharePartitions}
 	var asking sync.WaitGroup
 	asking.Go(func() { f.logs, _ = leaders.Logs(ctx) }) // a warning counts the logs that are missing
 	asking.Go(func() { f.reports = inv.askNodes(ctx) })
@@ -93,7 +93,7 @@ func (inv *Inventory) confirmCatalog(ctx context.Context) bool {
 
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
-	return inv.cfg.Parts.Requests.CatalogCurrent(ctx) == nil
+	return inv.cfg.Requests.CatalogCurrent(ctx) == nil
 }
 
 // readCatalog takes the lock once for each group, because Produce in Raft group 0 waits for it.
@@ -136,7 +136,7 @@ func copyGroup(g *consumers.Group) *storedGroup {
 }
 
 func (inv *Inventory) askNodes(ctx context.Context) map[int32]response {
-	alive := slices.Collect(maps.Keys(inv.cfg.Parts.Monitor.Announcements()))
+	alive := slices.Collect(maps.Keys(inv.cfg.Monitor.Announcements()))
 	return watch.Gather(alive, func(id int32) (r response) {
 		if id == inv.cfg.Self {
 			r.report, r.err = inv.ownReport(ctx, peercall.None{})
@@ -157,7 +157,7 @@ func (inv *Inventory) askSharePositions(ctx context.Context, groups map[string]*
 
 		turns <- struct{}{}
 		asking.Go(func() {
-			positions, err := inv.cfg.Parts.SharePartitions.SharePositions(ctx, name)
+			positions, err := inv.cfg.SharePartitions.SharePositions(ctx, name)
 			g.positions = positions
 			g.lacksPositions = err != nil
 			<-turns

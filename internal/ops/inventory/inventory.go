@@ -9,8 +9,10 @@ import (
 	"sync"
 	"time"
 
-	"lockstep/internal/node/parts"
+	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/groups/sharepartition"
 	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/requests"
 	"lockstep/transport"
 	"lockstep/transport/peercall"
 )
@@ -27,9 +29,11 @@ type Sizes = map[string]map[int32]int64
 
 // Config of an Inventory.
 type Config struct {
-	Self  int32
-	Node  *raftnode.Node
-	Parts *parts.Parts
+	Self            int32
+	Node            *raftnode.Node
+	Monitor         *monitor.Monitor
+	Requests        *requests.Requests
+	SharePartitions *sharepartition.Manager
 	// Sizes asks the local broker. It is nil on a witness.
 	Sizes func(context.Context) (Sizes, error)
 }

@@ -37,7 +37,7 @@ type groupState struct {
 func (inv *Inventory) ownReport(ctx context.Context, _ peercall.None) (report, error) {
 	r := report{Broker: inv.ownSizes(ctx), Rates: inv.meter.rates()}
 
-	coordinator := inv.cfg.Parts.Requests.GroupCoordinator()
+	coordinator := inv.cfg.Requests.GroupCoordinator()
 	if coordinator == nil {
 		return r, nil
 	}
@@ -54,7 +54,7 @@ func (inv *Inventory) ownSizes(ctx context.Context) brokerSizes {
 		return brokerSizes{}
 	}
 
-	own := inv.cfg.Parts.Monitor.LastAnnouncements()[inv.cfg.Self]
+	own := inv.cfg.Monitor.LastAnnouncements()[inv.cfg.Self]
 	if own == nil || !own.Broker.Up {
 		return brokerSizes{Error: "it is down"}
 	}
