@@ -308,7 +308,7 @@ linters:
             - {pkg: lockstep/, desc: "drill is a client like any other: it takes no package's word"}
         admin:
           list-mode: lax
-          files: ["${base-path}/internal/ops/admin/**"]
+          files: ["${base-path}/internal/admin/*.go"]
           deny:
             - {pkg: lockstep/proxy, desc: "admin reports on the node through interfaces of its own"}
         # Its tests may speak to it with the package that will.

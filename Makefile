@@ -177,7 +177,7 @@ $(NFPM):
 docs cli-docs: ## what is generated: docs/cli, the reference tables of the manual, and the chart's version and alerts
 	$(GO) test ./configs -run '^TestSettingsPage$$' -write-page
 	$(GO) test ./internal/sys/finding -run '^TestKindsPage$$' -write-page
-	$(GO) test ./internal/ops/admin -run '^TestStatusJSONPage$$' -write-page
+	$(GO) test ./internal/admin -run '^TestStatusJSONPage$$' -write-page
 	$(GO) test ./cmd/lockstep -run '^Test(Metrics|Alerts)Page$$' -write-page
 	sed -i -E 's/^(version|appVersion): .*/\1: $(subst ~,-,$(VERSION))/' deploy/helm/lockstep/Chart.yaml
 	cp deploy/prometheus/lockstep.rules.yml deploy/helm/lockstep/files

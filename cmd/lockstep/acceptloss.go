@@ -12,10 +12,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lockstep/internal/admin"
 	"lockstep/internal/cluster/controller"
 	"lockstep/internal/cluster/logrescue"
 	"lockstep/internal/cluster/monitor"
-	"lockstep/internal/ops/admin"
 	"lockstep/internal/sys/advice"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"lockstep/internal/ops/admin"
+	"lockstep/internal/admin"
 )
 
 // adminCAVariable stands for --admin-ca.

@@ -21,7 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 
 	"lockstep/configs"
-	"lockstep/internal/ops/admin"
+	"lockstep/internal/admin"
 )
 
 // tlsNode is an admin port with TLS, which lets in a client that shows its own

@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/fsm"
+	"lockstep/internal/admin"
 	"lockstep/internal/cluster/status"
-	"lockstep/internal/ops/admin"
 )
 
 func authorizerCommand() *cobra.Command {

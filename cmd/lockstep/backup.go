@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/configs"
+	"lockstep/internal/admin"
 	"lockstep/internal/backup"
 	"lockstep/internal/backup/archive"
-	"lockstep/internal/ops/admin"
 	"lockstep/internal/sys/progress"
 )
 

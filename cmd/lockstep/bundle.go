@@ -20,7 +20,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/internal/ops/admin"
+	"lockstep/internal/admin"
 	"lockstep/internal/sys/smallfile"
 )
 

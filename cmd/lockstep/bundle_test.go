@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"lockstep/internal/ops/admin"
+	"lockstep/internal/admin"
 	"lockstep/proxy"
 )
 

@@ -8,9 +8,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/fsm"
+	"lockstep/internal/admin"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
-	"lockstep/internal/ops/admin"
 )
 
 var errNotCancelled = errors.New("nothing was changed: answer yes, or pass --yes")

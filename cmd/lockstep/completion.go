@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"lockstep/internal/ops/admin"
+	"lockstep/internal/admin"
 )
 
 // completionTimeout is how long a key press may wait for a node's response.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"lockstep/internal/ops/admin"
+	"lockstep/internal/admin"
 )
 
 // completions is what the shell's script gets for a command line.

@@ -3,7 +3,7 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"lockstep/internal/ops/admin"
+	"lockstep/internal/admin"
 )
 
 // Every command that contacts a node has the same connection flags, so a shell alias can put them first. Other commands reject

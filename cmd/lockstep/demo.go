@@ -12,10 +12,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lockstep/internal/admin"
 	"lockstep/internal/backup/restore"
 	"lockstep/internal/demo"
 	"lockstep/internal/demo/drill"
-	"lockstep/internal/ops/admin"
 )
 
 func demoCommand() *cobra.Command {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lockstep/internal/admin"
 	"lockstep/internal/adopt/exchange"
-	"lockstep/internal/ops/admin"
 	"lockstep/internal/sys/progress"
 	"lockstep/internal/sys/watch"
 )

@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/internal/ops/admin"
-	"lockstep/internal/ops/inventory"
+	"lockstep/internal/admin"
+	"lockstep/internal/admin/inventory"
 )
 
 func groupsCommand() *cobra.Command {

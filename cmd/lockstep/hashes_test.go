@@ -12,7 +12,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
-	"lockstep/internal/ops/admin"
+	"lockstep/internal/admin"
 	"lockstep/kafkawire"
 )
 

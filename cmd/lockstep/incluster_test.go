@@ -18,9 +18,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/configs"
+	"lockstep/internal/admin"
 	"lockstep/internal/demo/embedded"
 	"lockstep/internal/node"
-	"lockstep/internal/ops/admin"
 	"lockstep/internal/ops/verify"
 	"lockstep/internal/testkit/testaddr"
 	"lockstep/internal/testkit/weakbroker"

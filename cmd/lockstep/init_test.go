@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"lockstep/configs"
-	"lockstep/internal/ops/admin"
+	"lockstep/internal/admin"
 	"lockstep/internal/testkit/testaddr"
 )
 

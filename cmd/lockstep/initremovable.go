@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/configs"
-	"lockstep/internal/ops/admin"
+	"lockstep/internal/admin"
 	"lockstep/internal/ops/migrate"
 	"lockstep/internal/ops/roster"
 	"lockstep/internal/ops/setup"

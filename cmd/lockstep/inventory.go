@@ -14,8 +14,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/internal/ops/admin"
-	"lockstep/internal/ops/inventory"
+	"lockstep/internal/admin"
+	"lockstep/internal/admin/inventory"
 )
 
 // What lockstep topics and lockstep groups have in common.

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"lockstep/configs"
-	"lockstep/internal/ops/inventory"
+	"lockstep/internal/admin/inventory"
 	"lockstep/internal/testkit/weakbroker"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lockstep/internal/admin"
 	"lockstep/internal/adopt"
-	"lockstep/internal/ops/admin"
 )
 
 // errIncompleteLeave ends leave with exit code 1. The output names the nodes and consumer groups.

@@ -16,12 +16,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/admin"
 	"lockstep/internal/adopt/leaving"
 	"lockstep/internal/adopt/standalone"
 	"lockstep/internal/broker"
 	"lockstep/internal/node"
 	"lockstep/internal/node/firstwrite"
-	"lockstep/internal/ops/admin"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 )

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/admin"
 	"lockstep/internal/adopt/leaving"
-	"lockstep/internal/ops/admin"
 	"lockstep/internal/sys/watch"
 )
 

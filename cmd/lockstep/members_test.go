@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"lockstep/internal/ops/admin"
+	"lockstep/internal/admin"
 )
 
 // withoutMembers responds to the request by which a command looks for planned work, and passes on all others.

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"lockstep/internal/admin"
 	"lockstep/internal/cluster/status"
-	"lockstep/internal/ops/admin"
 )
 
 func membersListCommand() *cobra.Command {

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/configs"
-	"lockstep/internal/ops/admin"
+	"lockstep/internal/admin"
 	"lockstep/internal/ops/roster"
 	"lockstep/internal/sys/progress"
 	"lockstep/internal/sys/stall"

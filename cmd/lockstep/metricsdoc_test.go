@@ -14,11 +14,11 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"lockstep/internal/admin"
 	"lockstep/internal/backup"
 	"lockstep/internal/cluster/divergence"
 	"lockstep/internal/cluster/statesize"
 	"lockstep/internal/groups/sharepartition"
-	"lockstep/internal/ops/admin"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/requests"
 	"lockstep/internal/security/certwatch"

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"lockstep/internal/admin"
 	"lockstep/internal/broker"
 	"lockstep/internal/node/prescanfile"
-	"lockstep/internal/ops/admin"
 	"lockstep/internal/ops/doctor"
 	"lockstep/internal/sys/watch"
 )

@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lockstep/internal/admin"
 	"lockstep/internal/adopt/readopt"
-	"lockstep/internal/ops/admin"
 	"lockstep/internal/replica/rebuild"
 )
 

@@ -13,10 +13,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lockstep/internal/admin"
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/restore"
 	"lockstep/internal/kafkaconfig"
-	"lockstep/internal/ops/admin"
 	"lockstep/internal/replica/copytime"
 	"lockstep/internal/sys/progress"
 	"lockstep/internal/sys/watch"

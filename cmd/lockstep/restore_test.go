@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/configs"
+	"lockstep/internal/admin"
 	"lockstep/internal/backup/restore"
-	"lockstep/internal/ops/admin"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/weakbroker"
 	"lockstep/proxy"

@@ -11,10 +11,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/configs"
+	"lockstep/internal/admin"
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
 	"lockstep/internal/backup/restore"
-	"lockstep/internal/ops/admin"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/weakbroker"
 	"lockstep/proxy"

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"lockstep/internal/ops/admin"
+	"lockstep/internal/admin"
 )
 
 // A log that comes with others has the lines that its own stream has. A node leaves out what it could send only in part.

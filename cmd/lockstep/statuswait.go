@@ -6,8 +6,8 @@ import (
 	"io"
 	"time"
 
+	"lockstep/internal/admin"
 	"lockstep/internal/cluster/status"
-	"lockstep/internal/ops/admin"
 	"lockstep/internal/sys/progress"
 	"lockstep/internal/sys/watch"
 )

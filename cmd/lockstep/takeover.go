@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/configs"
-	"lockstep/internal/ops/admin"
+	"lockstep/internal/admin"
 	"lockstep/internal/ops/doctor"
 	"lockstep/internal/ops/kubemove"
 	"lockstep/internal/sys/smallfile"

@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/internal/ops/admin"
-	"lockstep/internal/ops/inventory"
+	"lockstep/internal/admin"
+	"lockstep/internal/admin/inventory"
 	"lockstep/internal/sys/progress"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/internal/ops/admin"
+	"lockstep/internal/admin"
 )
 
 func transferCommand() *cobra.Command {

@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"lockstep/fsm"
+	"lockstep/internal/admin"
 	"lockstep/internal/cluster/status"
-	"lockstep/internal/ops/admin"
 )
 
 // twoVotersWarning warns of a change after which a single member expects exactly one new node, which then gets its vote alone.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lockstep/internal/admin"
 	"lockstep/internal/cluster/status"
-	"lockstep/internal/ops/admin"
 	"lockstep/internal/ops/verify"
 	"lockstep/internal/sys/progress"
 )

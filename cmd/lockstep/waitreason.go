@@ -4,8 +4,8 @@ import (
 	"context"
 	"sync"
 
+	"lockstep/internal/admin"
 	"lockstep/internal/cluster/status"
-	"lockstep/internal/ops/admin"
 	"lockstep/internal/sys/watch"
 )
 

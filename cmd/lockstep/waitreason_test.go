@@ -3,8 +3,8 @@ package main
 import (
 	"testing"
 
+	"lockstep/internal/admin"
 	"lockstep/internal/cluster/safety"
-	"lockstep/internal/ops/admin"
 )
 
 func TestAWaitSaysWhy(t *testing.T) {

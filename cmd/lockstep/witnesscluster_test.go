@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/ops/admin"
+	"lockstep/internal/admin"
 	"lockstep/internal/ops/doctor"
 	"lockstep/internal/sys/watch"
 )

@@ -7,8 +7,8 @@ import (
 	"io"
 	"time"
 
+	"lockstep/internal/admin"
 	"lockstep/internal/demo/drill"
-	"lockstep/internal/ops/admin"
 	"lockstep/internal/sys/progress"
 	"lockstep/internal/sys/watch"
 )

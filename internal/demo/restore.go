@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/ops/admin"
+	"lockstep/internal/admin"
 	"lockstep/internal/ops/kafkaclient"
 )
 

@@ -14,11 +14,11 @@ import (
 	"sync"
 	"time"
 
+	"lockstep/internal/admin"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/demo/child"
 	"lockstep/internal/demo/embedded"
 	"lockstep/internal/node"
-	"lockstep/internal/ops/admin"
 	"lockstep/internal/sys/progress"
 )
 

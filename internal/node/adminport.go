@@ -1,9 +1,9 @@
 package node
 
 import (
+	"lockstep/internal/admin"
+	"lockstep/internal/admin/inventory"
 	"lockstep/internal/node/parts"
-	"lockstep/internal/ops/admin"
-	"lockstep/internal/ops/inventory"
 )
 
 // adminPort is the admin server with the inventory of topics and groups that it shows.

@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/configs"
-	"lockstep/internal/ops/admin"
+	"lockstep/internal/admin"
 	"lockstep/internal/security/certwatch"
 	"lockstep/internal/security/tlsfiles"
 	"lockstep/internal/sys/finding"

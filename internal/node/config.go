@@ -12,6 +12,7 @@ import (
 
 	"lockstep/configs"
 	"lockstep/fsm"
+	"lockstep/internal/admin"
 	"lockstep/internal/adopt"
 	"lockstep/internal/cluster/controller"
 	"lockstep/internal/cluster/diskspace"
@@ -19,7 +20,6 @@ import (
 	"lockstep/internal/cluster/statesize"
 	"lockstep/internal/groups/sharepartition"
 	"lockstep/internal/node/parts"
-	"lockstep/internal/ops/admin"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/requests"
 	"lockstep/internal/security/tlsfiles"

@@ -1,6 +1,6 @@
 // Package node is the running node: it creates the components from the configuration, connects them, and starts and stops them in
 // order.
 //
-// This folder may import adopt, backup, broker, cluster, configs, floating, fsm, groups, kafkaconfig, kafkawire, ops, proxy, raft,
-// replica, requests, security, segment, sys, transactions, transport.
+// This folder may import admin, adopt, backup, broker, cluster, configs, floating, fsm, groups, kafkaconfig, kafkawire, proxy,
+// raft, replica, requests, security, segment, sys, transactions, transport.
 package node

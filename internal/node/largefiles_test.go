@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"lockstep/configs"
-	"lockstep/internal/ops/admin"
+	"lockstep/internal/admin"
 	"lockstep/internal/security/keyfile"
 	"lockstep/internal/security/tlsfiles"
 )

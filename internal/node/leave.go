@@ -7,9 +7,9 @@ import (
 	"sync"
 	"syscall"
 
+	"lockstep/internal/admin"
 	"lockstep/internal/adopt"
 	"lockstep/internal/adopt/leaving"
-	"lockstep/internal/ops/admin"
 )
 
 // leaver implements admin.Leaver.

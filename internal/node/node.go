@@ -15,6 +15,7 @@ import (
 
 	"lockstep/configs"
 	"lockstep/fsm"
+	"lockstep/internal/admin"
 	"lockstep/internal/adopt/exchange"
 	"lockstep/internal/adopt/standalone"
 	"lockstep/internal/broker"
@@ -23,7 +24,6 @@ import (
 	"lockstep/internal/floating"
 	"lockstep/internal/groups/sharepartition"
 	"lockstep/internal/node/firstwrite"
-	"lockstep/internal/ops/admin"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/apply/stale"

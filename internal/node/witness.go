@@ -6,6 +6,7 @@ import (
 	"net"
 	"time"
 
+	"lockstep/internal/admin/inventory"
 	"lockstep/internal/adopt"
 	"lockstep/internal/cluster/logrescue"
 	"lockstep/internal/cluster/monitor"
@@ -13,7 +14,6 @@ import (
 	"lockstep/internal/cluster/topicdefaults"
 	"lockstep/internal/groups/coordinator"
 	"lockstep/internal/node/parts"
-	"lockstep/internal/ops/inventory"
 	"lockstep/internal/requests"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/transactions"

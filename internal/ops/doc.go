@@ -1,10 +1,12 @@
-// Package ops holds what operators use. admin is the node's HTTP port, with the metrics and the status page. setup is lockstep
-// init, with kafkaconf, container, relay, kubemove and whereis. doctor and verify implement the commands of the
-// same name, roster implements members set, and fillers leave --log-dir.
-// inventory lists topics and groups, chart draws the page's charts, and manual renders the manual for it.
-// kafkaclient is the ordinary Kafka client of doctor and the demo. cutoff drops the packets of a broker's clients for the migration.
-// migrate implements the command of that name and leave --keep-this-broker.
+// Package ops holds the commands that install, migrate and diagnose a cluster. They may import the node, and a node runs none of
+// their code. What both need belongs in a folder below the node, such as admin or adopt.
 //
-// This folder may import adopt, backup, broker, cluster, configs, docs, floating, fsm, groups, kafkaconfig, kafkawire, node, proxy, raft, replica,
-// requests, security, segment, sys, transport.
+//   - setup is lockstep init, with kafkaconf, container, relay, kubemove and whereis.
+//   - migrate implements the command of that name and leave --keep-this-broker, and fillers implements leave --log-dir.
+//   - cutoff drops the packets of a broker's clients for the migration.
+//   - doctor and verify implement the commands of the same name, and roster implements members set.
+//   - kafkaclient is the ordinary Kafka client of doctor, migrate and the demo.
+//
+// This folder may import admin, adopt, backup, broker, cluster, configs, floating, fsm, groups, kafkaconfig, kafkawire, node, proxy,
+// raft, replica, security, segment, sys, transport.
 package ops

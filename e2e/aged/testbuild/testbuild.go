@@ -41,8 +41,8 @@ var scaledFolders = []string{"configs", "internal", "proxy", "transport"}
 
 // unscaledPaths have units, the times of certificates and of the broker, and what no node runs.
 var unscaledPaths = []string{
-	"configs/scalars.go", "internal/broker/producerexpiry.go", "internal/demo", "internal/kafkaconfig", "internal/ops",
-	"internal/security", "internal/testkit", "proxy/topicsettings",
+	"configs/scalars.go", "internal/admin", "internal/broker/producerexpiry.go", "internal/demo", "internal/kafkaconfig",
+	"internal/ops", "internal/security", "internal/testkit", "proxy/topicsettings",
 }
 
 // Rewrite changes the sources in dir.

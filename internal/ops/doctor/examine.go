@@ -15,10 +15,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/configs"
+	"lockstep/internal/admin"
 	"lockstep/internal/broker"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/node"
-	"lockstep/internal/ops/admin"
 	"lockstep/internal/ops/container"
 	"lockstep/internal/ops/whereis"
 	"lockstep/internal/replica/apply/brokerdisk"

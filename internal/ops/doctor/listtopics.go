@@ -13,10 +13,10 @@ import (
 	"syscall"
 
 	"lockstep/configs"
+	"lockstep/internal/admin"
 	"lockstep/internal/adopt"
 	"lockstep/internal/broker"
 	"lockstep/internal/node"
-	"lockstep/internal/ops/admin"
 	"lockstep/internal/replica/foreigntopics"
 	"lockstep/transport/peercall"
 )

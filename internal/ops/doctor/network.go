@@ -11,9 +11,9 @@ import (
 	"syscall"
 	"time"
 
+	"lockstep/internal/admin"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
-	"lockstep/internal/ops/admin"
 	"lockstep/internal/sys/advice"
 	"lockstep/internal/sys/finding"
 )

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"syscall"
 
+	"lockstep/internal/admin"
 	"lockstep/internal/cluster/topicdefaults"
-	"lockstep/internal/ops/admin"
 )
 
 // errOnlyLocalBroker is returned when no other node's broker was asked.

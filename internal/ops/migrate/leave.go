@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"lockstep/configs"
+	"lockstep/internal/admin"
 	"lockstep/internal/adopt"
 	"lockstep/internal/adopt/leaving"
-	"lockstep/internal/ops/admin"
 	"lockstep/internal/ops/doctor"
 	"lockstep/internal/ops/setup"
 )

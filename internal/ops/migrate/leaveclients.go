@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"lockstep/internal/ops/admin"
+	"lockstep/internal/admin"
 	"lockstep/internal/sys/progress"
 	"lockstep/internal/sys/watch"
 	"lockstep/proxy"

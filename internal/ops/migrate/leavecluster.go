@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
+	"lockstep/internal/admin"
 	"lockstep/internal/adopt"
 	"lockstep/internal/adopt/leaving"
 	"lockstep/internal/cluster/status"
-	"lockstep/internal/ops/admin"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/sys/progress"
 	"lockstep/internal/sys/watch"

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strings"
 
+	"lockstep/internal/admin"
 	"lockstep/internal/adopt/leaving"
 	"lockstep/internal/adopt/standalone"
 	"lockstep/internal/cluster/status"
-	"lockstep/internal/ops/admin"
 	"lockstep/internal/sys/watch"
 )
 

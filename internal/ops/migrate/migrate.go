@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"lockstep/configs"
+	"lockstep/internal/admin"
 	"lockstep/internal/broker"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/node/firstwrite"
-	"lockstep/internal/ops/admin"
 	"lockstep/internal/ops/cutoff"
 	"lockstep/internal/ops/doctor"
 	"lockstep/internal/ops/setup"

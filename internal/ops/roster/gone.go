@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"lockstep/internal/ops/admin"
+	"lockstep/internal/admin"
 )
 
 // IsGone reports whether one of the nodes at addrs knows that a node was removed from the cluster. It asks them all at once, so that

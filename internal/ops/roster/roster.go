@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"lockstep/fsm"
+	"lockstep/internal/admin"
 	"lockstep/internal/cluster/status"
-	"lockstep/internal/ops/admin"
 	"lockstep/internal/sys/advice"
 )
 

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/admin"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
-	"lockstep/internal/ops/admin"
 )
 
 // cluster reads words such as 1, 2:joining and 3w. The first leads.

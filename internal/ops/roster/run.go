@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/admin"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
-	"lockstep/internal/ops/admin"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/stall"
 	"lockstep/internal/sys/watch"

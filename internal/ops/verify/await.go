@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"lockstep/internal/ops/admin"
+	"lockstep/internal/admin"
 )
 
 // awaitCommitted waits until every node's state machine and broker have what was

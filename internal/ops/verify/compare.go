@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"lockstep/fsm/partlog"
-	"lockstep/internal/ops/admin"
+	"lockstep/internal/admin"
 )
 
 // partitionsAtOnce is how many partitions are asked about, or compared, at the same time.

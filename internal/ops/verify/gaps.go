@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"lockstep/fsm"
-	"lockstep/internal/ops/admin"
+	"lockstep/internal/admin"
 )
 
 // gaps is what the nodes report about a partition's offset gaps, which come from compaction or accept-loss.

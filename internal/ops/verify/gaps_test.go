@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"lockstep/fsm"
-	"lockstep/internal/ops/admin"
+	"lockstep/internal/admin"
 )
 
 // Only compaction excuses a missing record. Nodes 1 to 3 lack the offsets in without.

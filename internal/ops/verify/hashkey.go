@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"lockstep/internal/ops/admin"
+	"lockstep/internal/admin"
 	"lockstep/internal/sys/watch"
 )
 

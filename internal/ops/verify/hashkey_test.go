@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"lockstep/internal/ops/admin"
+	"lockstep/internal/admin"
 )
 
 // rekey gives a node other hashes for the same log.

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"lockstep/fsm/partlog"
+	"lockstep/internal/admin"
 	"lockstep/internal/cluster/status"
-	"lockstep/internal/ops/admin"
 )
 
 // fakeNode serves the admin requests of a node with one topic, "t", of one

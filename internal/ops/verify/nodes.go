@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"slices"
 
+	"lockstep/internal/admin"
 	"lockstep/internal/cluster/status"
-	"lockstep/internal/ops/admin"
 )
 
 // target is a node whose broker is compared.

@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"lockstep/internal/ops/admin"
+	"lockstep/internal/admin"
 	"lockstep/internal/sys/watch"
 )
 

@@ -3,7 +3,7 @@ package verify
 import (
 	"testing"
 
-	"lockstep/internal/ops/admin"
+	"lockstep/internal/admin"
 )
 
 func TestSmallLogsShareTheirRequests(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
+	"lockstep/internal/admin"
 	"lockstep/internal/broker"
-	"lockstep/internal/ops/admin"
 	"lockstep/internal/replica/repair"
 )
 

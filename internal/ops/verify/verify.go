@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"lockstep/internal/ops/admin"
+	"lockstep/internal/admin"
 )
 
 var (

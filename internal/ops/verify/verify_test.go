@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"lockstep/internal/admin"
 	"lockstep/internal/cluster/status"
-	"lockstep/internal/ops/admin"
 	"lockstep/internal/replica/apply"
 )
 

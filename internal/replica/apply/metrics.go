@@ -37,7 +37,7 @@ type counts struct {
 
 // Metrics are counters since the process started. monitor.Report (internal/cluster/monitor/recovery.go) copies them into the
 // RecoveryReport of the node's announcement, the status that it sends to its peers. collectRecovery
-// (internal/ops/admin/metrics.go) exports them to Prometheus as lockstep_recoveries_total, lockstep_broker_flushes_total and
+// (internal/admin/metrics.go) exports them to Prometheus as lockstep_recoveries_total, lockstep_broker_flushes_total and
 // lockstep_broker_flush_errors_total. Unflushed is not exported: lockstep status reports it.
 type Metrics struct {
 	Recoveries  map[Path]uint64 // how often a partition or a group took each path

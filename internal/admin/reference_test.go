@@ -16,7 +16,7 @@ import (
 	"lockstep/internal/testkit/manualpage"
 )
 
-const referenceDir = "../../../docs/reference/"
+const referenceDir = "../../docs/reference/"
 
 func fileText(t *testing.T, path string) string {
 	t.Helper()

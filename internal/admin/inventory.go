@@ -8,7 +8,7 @@ import (
 	"net/url"
 	"time"
 
-	"lockstep/internal/ops/inventory"
+	"lockstep/internal/admin/inventory"
 	"lockstep/internal/sys/watch"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	g "maragu.dev/gomponents"
 
-	"lockstep/internal/ops/inventory"
+	"lockstep/internal/admin/inventory"
 )
 
 var consumerListing = listing[inventory.Group]{

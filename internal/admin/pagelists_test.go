@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lockstep/internal/ops/inventory"
+	"lockstep/internal/admin/inventory"
 )
 
 // fixedLists has the details of one topic and one group.

@@ -6,7 +6,7 @@ import (
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
 
-	"lockstep/internal/ops/manual"
+	"lockstep/internal/admin/manual"
 	"lockstep/internal/sys/finding"
 )
 

@@ -1,5 +1,3 @@
-// Package admin is a node's own HTTP port: liveness, readiness, status, metrics, admin requests, and the digests by which the
-// brokers' logs are compared. It also has the client.
 package admin
 
 import (

@@ -9,8 +9,8 @@ import (
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
 
+	"lockstep/internal/admin/chart"
 	"lockstep/internal/cluster/lasthour"
-	"lockstep/internal/ops/chart"
 	"lockstep/internal/sys/progress"
 )
 

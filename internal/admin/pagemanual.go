@@ -10,7 +10,7 @@ import (
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
 
-	"lockstep/internal/ops/manual"
+	"lockstep/internal/admin/manual"
 )
 
 // manualRoute is the manual's folder in the source tree too. So a page's name in status is its link from the status page.

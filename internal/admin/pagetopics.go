@@ -6,7 +6,7 @@ import (
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
 
-	"lockstep/internal/ops/inventory"
+	"lockstep/internal/admin/inventory"
 	"lockstep/internal/sys/progress"
 )
 

@@ -135,7 +135,7 @@ func (w *statusJSONWriter) meaning(typ reflect.Type, field string) string {
 // fieldComments returns the comments of a package's struct fields, by Type.Field.
 func fieldComments(t *testing.T, importPath string) map[string]string {
 	t.Helper()
-	files, err := filepath.Glob(filepath.Join("../../..", strings.TrimPrefix(importPath, "lockstep/"), "*.go"))
+	files, err := filepath.Glob(filepath.Join("../..", strings.TrimPrefix(importPath, "lockstep/"), "*.go"))
 	if err != nil {
 		t.Fatal(err)
 	}
