@@ -63,6 +63,25 @@ func PatchFetchRequest(version int16, body []byte, visit func(FetchPartition)) (
 	return req, nil
 }
 
+// Offsets of fields in the body of a Fetch request, in versions 4 to 12. The replica id comes first, and min_bytes lies between them.
+const (
+	reqMaxWait  = 4
+	reqMaxBytes = 12
+)
+
+// SetFetchMaxWait replaces max_wait_ms, in place, in the body of a Fetch request that PatchFetchRequest has accepted. A body that
+// is too short for the field stays unchanged.
+func SetFetchMaxWait(body []byte, ms int32) { setInt32(body, reqMaxWait, ms) }
+
+// SetFetchMaxBytes is SetFetchMaxWait for the request's max_bytes. The limits of its partitions stay.
+func SetFetchMaxBytes(body []byte, limit int32) { setInt32(body, reqMaxBytes, limit) }
+
+func setInt32(body []byte, at int, v int32) {
+	if len(body) >= at+4 {
+		binary.BigEndian.PutUint32(body[at:], uint32(v))
+	}
+}
+
 // fetchWalk reads a Fetch request or response.
 type fetchWalk struct {
 	reader

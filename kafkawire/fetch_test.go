@@ -103,6 +103,48 @@ func TestPatchFetchRequestRefuses(t *testing.T) {
 	}
 }
 
+// Each limit is set in random requests of every version, and compared with the same change by kmsg.
+func TestSetFetchLimits(t *testing.T) {
+	rng := rand.New(rand.NewPCG(21, 22))
+	for version := int16(fetchMin); version <= LastFetchByName; version++ {
+		for _, limit := range []int32{0, 1, -1, 0x01020304, 1<<31 - 1} {
+			req := randomFetch(rng, version)
+			body := req.AppendTo(nil)
+
+			SetFetchMaxWait(body, limit)
+			req.MaxWaitMillis = limit
+			if want := req.AppendTo(nil); !bytes.Equal(body, want) {
+				t.Fatalf("version %d with max_wait_ms %d:\n%x, want\n%x", version, limit, body, want)
+			}
+
+			SetFetchMaxBytes(body, limit)
+			req.MaxBytes = limit
+			if want := req.AppendTo(nil); !bytes.Equal(body, want) {
+				t.Fatalf("version %d with max_bytes %d:\n%x, want\n%x", version, limit, body, want)
+			}
+		}
+	}
+}
+
+func TestSetFetchLimitsLeavesAShortBodyUnchanged(t *testing.T) {
+	for name, c := range map[string]struct {
+		set func([]byte, int32)
+		end int // of the field
+	}{
+		"max_wait_ms": {SetFetchMaxWait, 8},
+		"max_bytes":   {SetFetchMaxBytes, 16},
+	} {
+		for size := range c.end + 1 {
+			buf := make([]byte, c.end)
+			c.set(buf[:size], -1)
+			changed := bytes.Contains(buf, []byte{0xff})
+			if changed != (size == c.end) {
+				t.Errorf("%s in a body of %d bytes: %x", name, size, buf)
+			}
+		}
+	}
+}
+
 func noVisit(FetchPartition) {}
 
 func randomFetchResponse(rng *rand.Rand, version int16) *kmsg.FetchResponse {

@@ -287,6 +287,36 @@ func FuzzFetchRequest(f *testing.F) {
 	})
 }
 
+// FuzzSetFetchLimits checks that nothing panics. In a request that PatchFetchRequest accepts, it must find the new limits afterwards,
+// and setting the old ones again must restore every byte.
+func FuzzSetFetchLimits(f *testing.F) {
+	rng := rand.New(rand.NewPCG(23, 24))
+	for v := int16(fetchMin); v <= LastFetchByName; v++ {
+		body := randomFetch(rng, v).AppendTo(nil)
+		f.Add(v, body, int32(500), int32(1<<20))
+		f.Add(v, bytes.Clone(body[:v]), int32(-1), int32(0))
+	}
+	f.Fuzz(func(t *testing.T, version int16, body []byte, wait, limit int32) {
+		old, err := PatchFetchRequest(version, body, noVisit)
+		before := bytes.Clone(body)
+		SetFetchMaxWait(body, wait)
+		SetFetchMaxBytes(body, limit)
+		if err != nil {
+			return
+		}
+
+		got, err := PatchFetchRequest(version, body, noVisit)
+		if err != nil || got.MaxWaitMs != wait || got.MaxBytes != limit {
+			t.Errorf("got %+v, %v; want max_wait_ms %d and max_bytes %d", got, err, wait, limit)
+		}
+		SetFetchMaxWait(body, old.MaxWaitMs)
+		SetFetchMaxBytes(body, old.MaxBytes)
+		if !bytes.Equal(body, before) {
+			t.Errorf("other bytes have changed:\n%x, want\n%x", body, before)
+		}
+	})
+}
+
 // FuzzFetchResponse checks that nothing panics, and that kmsg finds the same partitions
 // before and after the changes.
 func FuzzFetchResponse(f *testing.F) {

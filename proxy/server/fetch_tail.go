@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"encoding/binary"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -92,7 +91,7 @@ func (f *fetchState) maxWait() time.Duration {
 
 func (f *fetchState) setMaxWait(wait time.Duration) {
 	f.req.MaxWaitMs = int32((max(wait, 0) + time.Millisecond - 1).Milliseconds())
-	binary.BigEndian.PutUint32(f.r.Body[4:], uint32(f.req.MaxWaitMs)) // max_wait_ms follows the replica id
+	kafkawire.SetFetchMaxWait(f.r.Body, f.req.MaxWaitMs)
 }
 
 func (f *fetchState) mayUseMemory() bool {
