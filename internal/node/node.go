@@ -175,8 +175,8 @@ func (n *Node) newProxy() (*server.Server, error) {
 		*monitor.Monitor
 		*requests.Requests
 		*sharepartition.Manager
-		tails
-	}{n.parts.Monitor, n.parts.Requests, n.parts.SharePartitions, tails{n}}
+		*requests.Tails
+	}{n.parts.Monitor, n.parts.Requests, n.parts.SharePartitions, n.newTails()}
 	s, err := server.New(cfg, forClients, n.parts.Requests)
 	if err != nil {
 		return nil, fmt.Errorf("kafka listeners: %w", err)

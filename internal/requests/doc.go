@@ -1,5 +1,6 @@
 // Package requests carries out the requests of clients. It proposes them to Raft, waits until they are committed and
-// visible (the local broker has them), and reads what is committed. For a Produce, see produce.go.
+// visible (the local broker has them), and reads what is committed. For a Produce, see produce.go. For the rule
+// that lets a Fetch be served from memory, see tails.go.
 //
 // This folder may import broker, cluster, fsm, groups, kafkaconfig, kafkawire, proxy, raft, replica, security, sys,
 // transport.
