@@ -311,6 +311,24 @@ linters:
           files: ["${base-path}/internal/admin/*.go"]
           deny:
             - {pkg: lockstep/proxy, desc: "admin reports on the node through interfaces of its own"}
+        # Commands import the node, and the node imports its parts. TestFoldersFormLayers forbids all other cycles between folders.
+        node:
+          list-mode: lax
+          files: ["${base-path}/internal/node/**"]
+          deny:
+            - {pkg: lockstep/internal/ops, desc: "a node runs no command's code: move what both need below the node"}
+        below-the-node:
+          list-mode: lax
+          files: ["${base-path}/internal/admin/**", "${base-path}/internal/adopt/**"]
+          deny:
+            - {pkg: lockstep/internal/node, desc: "the node hands its parts what they need"}
+            - {pkg: lockstep/internal/ops, desc: "a node runs no command's code: move what both need below the node"}
+        kafkaconfig:
+          list-mode: lax
+          files: ["${base-path}/internal/kafkaconfig/**"]
+          allow: [lockstep/internal/kafkaconfig]
+          deny:
+            - {pkg: lockstep/, desc: "kafkaconfig is a leaf that the proxy and the commands share"}
         # Its tests may speak to it with the package that will.
         embedded:
           list-mode: lax
