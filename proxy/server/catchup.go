@@ -63,23 +63,6 @@ func (p *produceState) awaitPartitions(req *kmsg.ProduceRequest) *proxy.View {
 	return v
 }
 
-// catchUp looks the partitions up again in an up-to-date View, if some have an error.
-func (f *fetchState) catchUp() {
-	if !slices.ContainsFunc(f.parts, func(p fetchPart) bool { return p.code != 0 }) {
-		return
-	}
-	f.view = f.r.ViewServing(f.r.Cluster.View, func(yield func(string, int32) bool) {
-		for i := range f.parts {
-			if !yield(f.parts[i].name, f.parts[i].partition) {
-				return
-			}
-		}
-	})
-	for i := range f.parts {
-		f.lookUp(&f.parts[i])
-	}
-}
-
 // viewToList returns the View from which topics are described. It refreshes the View if a requested topic is unknown or is
 // gaining partitions, because another node may already show them.
 func (r *request) viewToList(asked func(*proxy.View) (names []string, all bool)) *proxy.View {

@@ -52,7 +52,7 @@ func (p *fetchPart) withinLimit(records []byte) []byte {
 // unused part of the request's max_bytes.
 func (f *fetchState) passedOver(p *fetchPart, records []byte, e ends, room int) bool {
 	if len(f.parts) == 1 || p == nil || !p.served() || p.limit >= kafkawire.MaxMergedBytes ||
-		p.limit > room || p.offset >= f.readable(e) {
+		p.limit > room || p.offset >= e.readable(f.req.ReadCommitted) {
 		return false
 	}
 	_, _, err := kafkawire.ParseBatch(records)

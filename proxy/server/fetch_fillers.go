@@ -23,7 +23,19 @@ import (
 // batch it reads the whole log again.
 const lastFetchOfKafkaGo = 10
 
-func (f *fetchState) readsNoEmptyBatch() bool { return f.r.Version <= lastFetchOfKafkaGo && !f.r.Java }
+func (r *request) readsNoEmptyBatch() bool { return r.Version <= lastFetchOfKafkaGo && !r.Java }
+
+// mayHaveFillers reports whether the local broker's log of a partition may have fillers: batches that only use up
+// offsets. Copies of compacted logs do, and copies of logs that were adopted with transactions. Other logs have them only
+// below their log start offset.
+func (r *request) mayHaveFillers(p *fetchPart) bool {
+	return p.topic != nil && r.Settings.MayHaveFillers(p.topic)
+}
+
+// mayHaveFillers skips the lookup if no topic of the request had fillers when it arrived. p may be nil.
+func (f *fetchState) mayHaveFillers(p *fetchPart) bool {
+	return f.compacted && p != nil && f.r.mayHaveFillers(p)
+}
 
 // hideFillers removes the fillers from the broker's response, and notes the gap of each partition that is left without records.
 func (f *fetchState) hideFillers(resp *kmsg.FetchResponse) {
@@ -39,7 +51,7 @@ func (f *fetchState) hideFillers(resp *kmsg.FetchResponse) {
 				continue
 			}
 			if next := f.removeFillers(p); len(p.RecordBatches) == 0 && next > asked.offset {
-				f.r.c.srv.slots.gaps.extend(f.gapStartOf(asked), next)
+				f.r.c.srv.slots.gaps.extend(f.r.gapStartOf(f.req.ReadCommitted, asked), next)
 			}
 		}
 	}
@@ -47,7 +59,8 @@ func (f *fetchState) hideFillers(resp *kmsg.FetchResponse) {
 
 // removeFillers applies kafkawire.WithoutFillers to a partition.
 func (f *fetchState) removeFillers(p *kmsg.FetchResponseTopicPartition) (next int64) {
-	end := kafkawire.LogEnd{Offset: f.readable(ends{p.LastStableOffset, p.HighWatermark}), NoEmptyBatch: f.readsNoEmptyBatch()}
+	e := ends{p.LastStableOffset, p.HighWatermark}
+	end := kafkawire.LogEnd{Offset: e.readable(f.req.ReadCommitted), NoEmptyBatch: f.r.readsNoEmptyBatch()}
 	_, library := f.r.Producer.Get()
 	end.NeedsMarker = library == client.Librdkafka
 	if end.Offset < 0 { // a broker without transactions may name no stable offset
@@ -58,11 +71,13 @@ func (f *fetchState) removeFillers(p *kmsg.FetchResponseTopicPartition) (next in
 }
 
 // skipKnownGaps moves the partitions' offsets past the fillers that earlier requests have read.
-func (f *fetchState) skipKnownGaps() {
-	for i := range f.parts {
-		if p := &f.parts[i]; p.served() && f.mayHaveFillers(p) {
-			end := f.r.c.srv.slots.gaps.endOf(f.gapStartOf(p))
-			p.offset, p.skipped = end, end-p.offset
+func skipKnownGaps(r *request, readCommitted bool, parts fetchParts) {
+	for i := range parts {
+		p := &parts[i]
+		if p.served() && r.mayHaveFillers(p) {
+			end := r.c.srv.slots.gaps.endOf(r.gapStartOf(readCommitted, p))
+			p.skipped = end - p.offset
+			p.offset = end
 		}
 	}
 }
@@ -78,8 +93,14 @@ type gapStart struct {
 	readCommitted, noEmptyBatch bool
 }
 
-func (f *fetchState) gapStartOf(p *fetchPart) gapStart {
-	return gapStart{p.topic.Name, p.topic.At(p.partition), p.offset - p.skipped, f.req.ReadCommitted, f.readsNoEmptyBatch()}
+func (r *request) gapStartOf(readCommitted bool, p *fetchPart) gapStart {
+	return gapStart{
+		topic:         p.topic.Name,
+		partition:     p.topic.At(p.partition),
+		offset:        p.offset - p.skipped,
+		readCommitted: readCommitted,
+		noEmptyBatch:  r.readsNoEmptyBatch(),
+	}
 }
 
 // knownGaps are ranges of offsets in which the local broker has nothing to show. Forgetting one only costs reading it again.

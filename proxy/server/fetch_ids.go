@@ -9,7 +9,7 @@ import (
 	"lockstep/proxy/memory"
 )
 
-// The broker is asked by topic name, in a version that it has (kafkawire/fetch_ids.go). Between translate and the response,
+// The broker is asked by topic name, in a version that it has (kafkawire/fetch_ids.go). Between translateFetch and the response,
 // the node works with names alone.
 
 // namedTopics are the topics of a request that has ids.
@@ -26,10 +26,11 @@ type namedTopic struct {
 	entries int
 }
 
-// translate turns a full request of a newer version into one of the broker's.
-func (f *fetchState) translate(req *kmsg.FetchRequest) {
+// translateFetch turns a full request of a newer version into one of the broker's version. If the request has topic ids, it returns
+// their names.
+func translateFetch(r *request, req *kmsg.FetchRequest, version int16) (named namedTopics) {
 	if req.Version > kafkawire.LastFetchByName {
-		f.nameTopics(req)
+		named = nameTopics(r, req)
 	}
 	if req.ReplicaState.ID != -1 { // it replaces the replica id from version 15 on
 		req.ReplicaID = req.ReplicaState.ID
@@ -47,29 +48,31 @@ func (f *fetchState) translate(req *kmsg.FetchRequest) {
 			t.Partitions[j] = p
 		}
 	}
-	req.Version, req.ForgottenTopics = f.version, nil
-	f.rack = req.Rack
+	req.Version = version
+	req.ForgottenTopics = nil
+	return named
 }
 
 // nameTopics resolves the request's topic ids to names, and removes the topics whose ids are unknown.
-func (f *fetchState) nameTopics(req *kmsg.FetchRequest) {
+func nameTopics(r *request, req *kmsg.FetchRequest) namedTopics {
 	req.Topics = slices.DeleteFunc(req.Topics, func(t kmsg.FetchRequestTopic) bool { return len(t.Partitions) == 0 })
 	ids := make([][kafkawire.TopicIDLen]byte, len(req.Topics))
 	for i := range ids {
 		ids[i] = req.Topics[i].TopicID
 	}
-	names, code := f.r.NamesOf(ids)
+	names, code := r.NamesOf(ids)
 
-	f.named.byName = make(map[string]*namedTopic)
+	named := namedTopics{byName: make(map[string]*namedTopic)}
 	for i, name := range names {
 		t := &req.Topics[i]
 		if t.Topic = name; name == "" {
-			f.named.addUnknown(t, code)
+			named.addUnknown(t, code)
 		} else {
-			f.named.add(name, t.TopicID)
+			named.add(name, t.TopicID)
 		}
 	}
 	req.Topics = slices.DeleteFunc(req.Topics, func(t kmsg.FetchRequestTopic) bool { return t.Topic == "" })
+	return named
 }
 
 func (n *namedTopics) add(name string, id [kafkawire.TopicIDLen]byte) {

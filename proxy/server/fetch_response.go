@@ -245,13 +245,6 @@ func (f *fetchState) find(topic string, partition int32) *fetchPart {
 	return &f.parts[i]
 }
 
-// mayHaveFillers reports whether the local broker's log of a partition may have fillers: batches that only use up
-// offsets. Copies of compacted logs do, and copies of logs that were adopted with transactions. Other logs have them only
-// below their log start offset.
-func (f *fetchState) mayHaveFillers(p *fetchPart) bool {
-	return f.compacted && p != nil && p.topic != nil && f.r.Settings.MayHaveFillers(p.topic)
-}
-
 // addOthers adds the partitions for which the broker was not asked to a response.
 func (f *fetchState) addOthers(resp *kmsg.FetchResponse) *kmsg.FetchResponse {
 	a := fetchReply{FetchResponse: resp}
@@ -319,10 +312,10 @@ func (f *fetchState) failed(cause error) *kmsg.FetchResponse {
 			continue
 		}
 		code, e := kerr.NotLeaderForPartition.Code, unknownEnds
-		if errors.Is(cause, upstream.ErrLeadershipLost) && f.stillServes(v, p) {
+		if errors.Is(cause, upstream.ErrLeadershipLost) && f.r.stillServes(v, p) {
 			// Send a high watermark: without one librdkafka would conclude that it has reached the end.
 			ctx, cancel := context.WithTimeout(f.r.Context, endOffsetTimeout)
-			if now, known := f.endsOf(ctx, p); known {
+			if now, known := f.r.endsOf(ctx, p); known {
 				code, e = 0, now
 			}
 			cancel()

@@ -25,43 +25,57 @@ type fetches struct {
 	noStreamUntil atomic.Int64
 }
 
-// rewriteRequest opens, continues or closes the connection's fetch session, as the request says. Afterwards the request is
-// a full Fetch in the broker's version, unless rewriteRequest has responded with an error.
-func (f *fetchState) rewriteRequest() (responded bool, err error) {
-	r, all := f.r, &f.r.c.clientState.fetches
+// fetchForm is how the client's Fetch differs from the one that the broker gets.
+type fetchForm struct {
+	version int16                  // in which the broker is asked
+	session *fetchsession.Exchange // nil without one
+	named   namedTopics
+	rack    string // the client's, if the request was translated: the broker's version may lack it
+}
+
+// rewriteFetch opens, continues or closes the connection's fetch session, as the request says. Afterwards the request is
+// a full Fetch in the broker's version, unless rewriteFetch has responded with an error.
+func rewriteFetch(r *request) (form fetchForm, responded bool, err error) {
+	form.version = r.BrokerVersion(r.Key, min(r.Version, kafkawire.LastFetchByName))
+	all := &r.c.clientState.fetches
 	earlier := all.read
 	all.read++
+
 	id, epoch := kafkawire.FetchSessionOf(r.Version, r.Body)
-	inSession, newer := id != 0 || epoch != -1, r.Version > f.version
+	inSession := id != 0 || epoch != -1
+	newer := r.Version > form.version
 	if !inSession && !newer {
-		return false, nil
+		return form, false, nil
 	}
 	incremental := fetchsession.Incremental(epoch)
 	if incremental {
 		// An incremental response depends on the previous one. Waiting also keeps a client that pipelines small incremental
 		// requests from making the node hold many expanded ones.
 		if _, err := all.written.Wait(r.Context, earlier); err != nil {
-			return false, err
+			return form, false, err
 		}
 	}
+
 	req, err := client.Parse[*kmsg.FetchRequest](&r.Request)
 	if err != nil {
-		return false, err
+		return form, false, err
 	}
 	if inSession {
 		var code int16
-		if f.session, code = r.c.srv.slots.fetchSessions.Begin(&all.client, req); code != 0 {
+		form.session, code = r.c.srv.slots.fetchSessions.Begin(&all.client, req)
+		if code != 0 {
 			r.Reply(&kmsg.FetchResponse{ErrorCode: code})
-			return true, nil
+			return form, true, nil
 		}
 	}
 	if newer {
-		f.translate(req)
+		form.named = translateFetch(r, req, form.version)
+		form.rack = req.Rack
 	}
 	if newer || incremental {
-		return false, r.replace(req)
+		return form, false, r.replace(req)
 	}
-	return false, nil
+	return form, false, nil
 }
 
 // replace substitutes req for the client's request.

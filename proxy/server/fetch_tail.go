@@ -9,7 +9,6 @@ import (
 
 	"lockstep/kafkawire"
 	"lockstep/proxy"
-	"lockstep/proxy/rights"
 	"lockstep/proxy/upstream"
 )
 
@@ -67,7 +66,7 @@ func (f *fetchState) serveFromMemory() bool {
 		t.keys[i] = f.parts[i].topic.At(f.parts[i].partition)
 	}
 	var ok bool
-	if t.stop, ok = f.r.Cluster.WatchTails(t.keys, t.wake); !ok || !t.read() || !t.mayReadAll() {
+	if t.stop, ok = f.r.Cluster.WatchTails(t.keys, t.wake); !ok || !t.read() || !mayReadAll(f.r, f.parts) {
 		t.stop()
 		return false
 	}
@@ -85,20 +84,13 @@ func (f *fetchState) serveFromMemory() bool {
 	return true
 }
 
-func (f *fetchState) maxWait() time.Duration {
-	return time.Duration(max(f.req.MaxWaitMs, 0)) * time.Millisecond
-}
-
-func (f *fetchState) setMaxWait(wait time.Duration) {
-	f.req.MaxWaitMs = int32((max(wait, 0) + time.Millisecond - 1).Milliseconds())
-	kafkawire.SetFetchMaxWait(f.r.Body, f.req.MaxWaitMs)
-}
-
 func (f *fetchState) mayUseMemory() bool {
 	c := f.r.c
 	all := &c.clientState.fetches
 	switch {
-	case f.named.unknown != nil, f.followed, f.any(func(p *fetchPart) bool { return !p.served() || p.skipped > 0 }):
+	case f.named.unknown != nil, f.followed:
+		return false
+	case f.parts.any((*fetchPart).unserved), f.parts.any((*fetchPart).skipsGap):
 		return false
 	case all.read > all.written.Get()+2: // a client that reads no responses must not make the node hold many
 		return false
@@ -109,21 +101,6 @@ func (f *fetchState) mayUseMemory() bool {
 		return false
 	}
 	return true
-}
-
-// mayReadAll asks for the permission that the broker would check. If the client lacks it, the broker refuses and logs that.
-func (t *tailRead) mayReadAll() bool {
-	if !t.r.Authorizes {
-		return true
-	}
-
-	var names []string
-	for i := range t.parts {
-		if name := t.parts[i].name; names == nil || names[len(names)-1] != name {
-			names = append(names, name)
-		}
-	}
-	return t.r.May().Topics(t.r.Context, names).MayAll(rights.Read, names).Yes()
 }
 
 // read takes all that the tails have. It returns false if the broker must serve the request.
@@ -155,7 +132,7 @@ func (t *tailRead) wait(poll *memoryPoll) {
 	case err != nil:
 		t.reply(t.failed(err))
 	case !inMemory || !t.respond():
-		t.setMaxWait(time.Until(t.deadline))
+		t.req.MaxWaitMs = setMaxWait(t.r, time.Until(t.deadline))
 		if err := t.askBroker(); err != nil {
 			t.r.slot.abandon(err)
 		}

@@ -108,10 +108,12 @@ func (c *conn) hurryValidation() {
 	}
 }
 
-// shortenAfterValidation limits the second of these polls.
-func (f *fetchState) shortenAfterValidation() {
-	if fetches := &f.r.c.clientState.fetches; fetches.validates {
-		fetches.validates = false
-		f.setMaxWait(min(f.maxWait(), pollAfterValidation))
+// shortenAfterValidation limits the second of these polls. It returns the request's new max_wait_ms.
+func shortenAfterValidation(r *request, maxWaitMs int32) int32 {
+	fetches := &r.c.clientState.fetches
+	if !fetches.validates {
+		return maxWaitMs
 	}
+	fetches.validates = false
+	return setMaxWait(r, min(asWait(maxWaitMs), pollAfterValidation))
 }

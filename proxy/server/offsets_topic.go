@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/sys/watch"
+	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
 	"lockstep/proxy/memory"
@@ -31,9 +32,8 @@ func (r *request) allTopics(v *proxy.View) []string {
 	return names
 }
 
-// offsetsLog returns the log if the client may use it here, else the error.
-func offsetsLog(r *client.Request, op rights.Operations, partition int32) (proxy.OffsetsLog, int16) {
-	may := r.May().Topics(r.Context, []string{proxy.OffsetsTopic}).May(op, proxy.OffsetsTopic)
+// offsetsLog returns the log if the client has the permission and this node serves the log, else the error.
+func offsetsLog(r *client.Request, may rights.Decision, partition int32) (proxy.OffsetsLog, int16) {
 	if code := cmp.Or(may.Code(kerr.NotLeaderForPartition), r.Cluster.View().ServesOffsets(partition)); code != 0 {
 		return nil, code
 	}
@@ -43,29 +43,39 @@ func offsetsLog(r *client.Request, op rights.Operations, partition int32) (proxy
 	return nil, kerr.NotLeaderForPartition.Code
 }
 
-// readOffsets serves a Fetch of __consumer_offsets. It waits for records only if the broker serves no other partition.
-func (f *fetchState) readOffsets() {
-	i := slices.IndexFunc(f.parts, func(p fetchPart) bool { return p.name == proxy.OffsetsTopic && p.partition == 0 })
+// readOffsets serves a Fetch of __consumer_offsets. It waits for records only if the broker serves no other partition. It returns
+// the max_wait_ms for those others, which leaveOutUnserved writes into the request.
+func readOffsets(r *request, req kafkawire.FetchRequest, named namedTopics, parts fetchParts) (maxWaitMs int32) {
+	maxWaitMs = req.MaxWaitMs
+	i := slices.IndexFunc(parts, func(p fetchPart) bool { return p.name == proxy.OffsetsTopic && p.partition == 0 })
 	if i < 0 {
-		return
+		return maxWaitMs
 	}
-	p, wait := &f.parts[i], time.Duration(0)
-	var log proxy.OffsetsLog
-	if log, p.code = offsetsLog(&f.r.Request, rights.Read, 0); log == nil {
-		return
+	p := &parts[i]
+	log, code := offsetsLog(&r.Request, mayReadOffsets(r), 0)
+	p.code = code
+	if log == nil {
+		return maxWaitMs
 	}
-	p.own = []byte{}
-	if f.req.MinBytes > 0 && !f.due() {
-		wait = min(time.Duration(f.req.MaxWaitMs)*time.Millisecond, maxOffsetsWait)
+
+	p.own = []byte{} // it no longer counts as served by the broker
+	var wait time.Duration
+	switch {
+	case parts.any((*fetchPart).served): // the broker's wait would delay the next offset
+		maxWaitMs = min(maxWaitMs, int32(maxEmptyPause.Milliseconds()))
+	case req.MinBytes > 0 && !responseIsDue(named, parts):
+		wait = min(time.Duration(maxWaitMs)*time.Millisecond, maxOffsetsWait)
 	}
-	if f.any((*fetchPart).served) { // the broker's wait would delay the next offset
-		f.req.MaxWaitMs = min(f.req.MaxWaitMs, int32(maxEmptyPause.Milliseconds()))
-		wait = 0
+
+	batches, end, code := log.Read(r.Context, p.offset, min(p.limit, memory.MinFetch), wait)
+	if code != 0 {
+		p.code = code
+		p.own = nil
+		return maxWaitMs
 	}
-	batches, end, code := log.Read(f.r.Context, p.offset, min(p.limit, memory.MinFetch), wait)
-	if p.code, p.own = code, nil; code == 0 {
-		p.own, p.ends = append([]byte{}, batches...), ends{end, end}
-	}
+	p.own = append([]byte{}, batches...)
+	p.ends = ends{end, end}
+	return maxWaitMs
 }
 
 // pauseIfEmpty delays an empty response if the broker was asked not to wait, so that the client does not spin.
@@ -93,7 +103,8 @@ func listOwnOffsets(r *client.Request, req *kmsg.ListOffsetsRequest, resp *offse
 	if len(asked) == 0 {
 		return
 	}
-	log, code := offsetsLog(r, rights.Describe, 0)
+	may := r.May().Topics(r.Context, []string{proxy.OffsetsTopic}).May(rights.Describe, proxy.OffsetsTopic)
+	log, code := offsetsLog(r, may, 0)
 	asked, _ = client.OnceEach(asked, func(p *kmsg.ListOffsetsRequestTopicPartition) int32 { return p.Partition })
 	for _, p := range asked {
 		out := unknownOffset(p.Partition, cmp.Or(code, r.Cluster.View().ServesOffsets(p.Partition)))

@@ -47,20 +47,24 @@ func (r *request) isFrom(libraries ...client.Library) bool {
 }
 
 // gainsByRefresh leaves out Java clients that send no name. KafkaJS looks like them, and would rejoin its group after the error.
-func (f *fetchState) gainsByRefresh() bool {
-	return f.r.isFrom(client.Java, client.Librdkafka, client.FranzGo)
+func (r *request) gainsByRefresh() bool {
+	return r.isFrom(client.Java, client.Librdkafka, client.FranzGo)
 }
 
 // promptRefresh fails the partitions that this node would serve, once after each silent failure, or if the client must move to
 // this node's own address. All of them fail, because librdkafka refreshes only their topics.
-func (f *fetchState) promptRefresh() {
-	due := len(f.parts) > 0 && (f.r.c.clientState.refresh.due(f.view) || f.r.MustMove)
-	if !due || !f.gainsByRefresh() {
+func promptRefresh(r *request, view *proxy.View, parts fetchParts) {
+	if len(parts) == 0 {
+		return
+	}
+	due := r.c.clientState.refresh.due(view) || r.MustMove
+	if !due || !r.gainsByRefresh() {
 		return
 	}
 
-	for i := range f.parts {
-		if p := &f.parts[i]; p.served() {
+	for i := range parts {
+		p := &parts[i]
+		if p.served() {
 			p.code = kerr.NotLeaderForPartition.Code
 		}
 	}
@@ -69,7 +73,7 @@ func (f *fetchState) promptRefresh() {
 // pollEnder returns upstream.Call.LostBy. A poll also ends at a silent failure, so that the client's next Fetch gets the error.
 // That closes the connection of a client that has logged in, so its short poll runs out instead.
 func (f *fetchState) pollEnder(wait time.Duration) func(*proxy.View) bool {
-	if !f.gainsByRefresh() || wait <= shortPoll && f.r.c.session.mechanism != "" {
+	if !f.r.gainsByRefresh() || wait <= shortPoll && f.r.c.session.mechanism != "" {
 		return f.lostBy
 	}
 	return func(v *proxy.View) bool { return v.SilentFailures > f.view.SilentFailures || f.lostBy(v) }
