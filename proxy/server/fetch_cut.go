@@ -51,8 +51,13 @@ func (p *fetchPart) withinLimit(records []byte) []byte {
 // passedOver reports whether a partition may be empty only because its next batch is a merged one above its limit. room is the
 // unused part of the request's max_bytes.
 func (f *fetchState) passedOver(p *fetchPart, records []byte, e ends, room int) bool {
-	if len(f.parts) == 1 || p == nil || !p.served() || p.limit >= kafkawire.MaxMergedBytes ||
-		p.limit > room || p.offset >= e.readable(f.req.ReadCommitted) {
+	if len(f.parts) == 1 || p == nil || !p.served() {
+		return false
+	}
+	if !p.hasSmallLimit() || p.limit > room {
+		return false
+	}
+	if p.offset >= e.readable(f.req.ReadCommitted) {
 		return false
 	}
 	_, _, err := kafkawire.ParseBatch(records)
@@ -81,10 +86,14 @@ func (f *fetchState) withPassedOver(resp *kmsg.FetchResponse) *kmsg.FetchRespons
 			asked := f.find(t.Topic, p.Partition)
 			b, _, err := kafkawire.ParseBatch(p.RecordBatches)
 			f.restoreAppendTime(asked, b)
-			if empty[asked] == nil || p.ErrorCode != 0 || err != nil || !b.MayBeMerged() || b.MayBeFiller() {
+			if empty[asked] == nil || p.ErrorCode != 0 || err != nil {
 				continue
 			}
-			if piece := asked.withinLimit(b); len(piece) <= asked.limit {
+			if !b.MayBeMerged() || b.MayBeFiller() {
+				continue
+			}
+			piece := asked.withinLimit(b)
+			if len(piece) <= asked.limit {
 				empty[asked].RecordBatches = f.shown(asked, bytes.Clone(piece))
 			}
 		}
@@ -96,7 +105,9 @@ func (f *fetchState) withPassedOver(resp *kmsg.FetchResponse) *kmsg.FetchRespons
 // merged batch. It also returns those partitions' entries in resp.
 func (f *fetchState) refetchRequest(resp *kmsg.FetchResponse) (*kmsg.FetchRequest, map[*fetchPart]*kmsg.FetchResponseTopicPartition) {
 	req := kmsg.NewPtrFetchRequest()
-	req.Version, req.ReplicaID, req.MaxBytes = f.version, -1, f.req.MaxBytes
+	req.Version = f.version
+	req.ReplicaID = -1
+	req.MaxBytes = f.req.MaxBytes
 	room := int(f.req.MaxBytes) - recordBytes(resp)
 	empty := make(map[*fetchPart]*kmsg.FetchResponseTopicPartition)
 	for _, t := range resp.Topics {
@@ -108,8 +119,12 @@ func (f *fetchState) refetchRequest(resp *kmsg.FetchResponse) (*kmsg.FetchReques
 				continue
 			}
 			part := kmsg.NewFetchRequestTopicPartition()
-			part.Partition, part.FetchOffset, part.PartitionMaxBytes = p.Partition, asked.offset, kafkawire.MaxMergedBytes
-			topic.Partitions, empty[asked], room = append(topic.Partitions, part), p, room-asked.limit
+			part.Partition = p.Partition
+			part.FetchOffset = asked.offset
+			part.PartitionMaxBytes = kafkawire.MaxMergedBytes
+			topic.Partitions = append(topic.Partitions, part)
+			empty[asked] = p
+			room -= asked.limit
 		}
 		if len(topic.Partitions) > 0 {
 			req.Topics = append(req.Topics, topic)

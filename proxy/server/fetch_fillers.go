@@ -50,7 +50,8 @@ func (f *fetchState) hideFillers(resp *kmsg.FetchResponse) {
 			if !f.mayHaveFillers(asked) {
 				continue
 			}
-			if next := f.removeFillers(p); len(p.RecordBatches) == 0 && next > asked.offset {
+			next := f.removeFillers(p)
+			if len(p.RecordBatches) == 0 && next > asked.offset {
 				f.r.c.srv.slots.gaps.extend(f.r.gapStartOf(f.req.ReadCommitted, asked), next)
 			}
 		}
@@ -147,7 +148,11 @@ func (k *knownGaps) forgetUntrusted(v *proxy.View) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	maps.DeleteFunc(k.ends, func(g gapStart, _ int64) bool {
-		t, n := v.Topics[g.topic], g.partition.Partition
-		return !t.Has(n) || t.ID != g.partition.Topic || !v.Leads(t, n) && !slices.Contains(t.Partitions[n].ISR, v.Self)
+		t := v.Topics[g.topic]
+		n := g.partition.Partition
+		if !t.Has(n) || t.ID != g.partition.Topic {
+			return true
+		}
+		return !v.Leads(t, n) && !slices.Contains(t.Partitions[n].ISR, v.Self)
 	})
 }

@@ -38,13 +38,17 @@ func translateFetch(r *request, req *kmsg.FetchRequest, version int16) (named na
 
 	// Kafka refuses a tagged field in a version that lacks it.
 	plain := kmsg.NewFetchRequest()
-	req.ReplicaState, req.ClusterID, req.UnknownTags = plain.ReplicaState, nil, kmsg.Tags{}
+	req.ReplicaState = plain.ReplicaState
+	req.ClusterID = nil
+	req.UnknownTags = kmsg.Tags{}
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		t.UnknownTags = kmsg.Tags{}
 		for j, asked := range t.Partitions {
 			p := kmsg.NewFetchRequestTopicPartition()
-			p.Partition, p.FetchOffset, p.PartitionMaxBytes = asked.Partition, asked.FetchOffset, asked.PartitionMaxBytes
+			p.Partition = asked.Partition
+			p.FetchOffset = asked.FetchOffset
+			p.PartitionMaxBytes = asked.PartitionMaxBytes
 			t.Partitions[j] = p
 		}
 	}
@@ -65,7 +69,8 @@ func nameTopics(r *request, req *kmsg.FetchRequest) namedTopics {
 	named := namedTopics{byName: make(map[string]*namedTopic)}
 	for i, name := range names {
 		t := &req.Topics[i]
-		if t.Topic = name; name == "" {
+		t.Topic = name
+		if name == "" {
 			named.addUnknown(t, code)
 		} else {
 			named.add(name, t.TopicID)
@@ -89,7 +94,8 @@ func (n *namedTopics) addUnknown(asked *kmsg.FetchRequestTopic, code int16) {
 	for _, p := range asked.Partitions {
 		t.Partitions = append(t.Partitions, emptyPartition(p.Partition, code, unknownEnds))
 	}
-	n.unknown, n.unknownCode = append(n.unknown, t), code
+	n.unknown = append(n.unknown, t)
+	n.unknownCode = code
 }
 
 // idOf is a kafkawire.TopicIDOf.

@@ -1,35 +1,21 @@
 package server
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
-	"lockstep/proxy"
-	"lockstep/proxy/client"
 	"lockstep/proxy/memory"
 	"lockstep/proxy/rights"
 	"lockstep/proxy/upstream"
 )
 
-// respondWhole handles a broker's response that was read completely. If this node has lost leadership, or is unsure of
-// it after the process was suspended, the response is dropped: its high watermark may be stale.
+// respondWhole handles a broker's response that was read completely.
 func (f *fetchState) respondWhole(raw []byte, mem *memory.Hold, err error) {
-	if err == nil && f.lostSince() {
-		err = upstream.ErrLeadershipLost
-	}
-	var a patchedResponse
-	if err == nil {
-		if a, err = f.patchResponse(raw); err != nil {
-			err = fmt.Errorf("%w: %w", upstream.ErrGarbage, err)
-		}
-	}
+	a, err := f.acceptResponse(raw, err)
 	if err != nil {
 		mem.Release()
 		f.reply(f.failed(err))
@@ -45,13 +31,29 @@ func (f *fetchState) respondWhole(raw []byte, mem *memory.Hold, err error) {
 	f.passOn(a, raw, mem)
 }
 
+// acceptResponse patches the broker's response, or returns why it is dropped. If this node has lost leadership, or is unsure of it
+// after the process was suspended, the response's high watermark may be stale.
+func (f *fetchState) acceptResponse(raw []byte, readErr error) (patchedResponse, error) {
+	if readErr != nil {
+		return patchedResponse{}, readErr
+	}
+	if f.lostSince() {
+		return patchedResponse{}, upstream.ErrLeadershipLost
+	}
+	a, err := f.patchResponse(raw)
+	if err != nil {
+		return patchedResponse{}, fmt.Errorf("%w: %w", upstream.ErrGarbage, err)
+	}
+	return a, nil
+}
+
 func (f *fetchState) passOn(a patchedResponse, raw []byte, mem *memory.Hold) {
 	if a.decoded == nil {
 		f.relay(a.first, raw, mem)
 		return
 	}
 	f.hideFillers(a.decoded)
-	if a.outOfRange || a.passedOver {
+	if a.needsBroker() {
 		// These cases need another broker request, so they cannot run on this goroutine, which reads the broker's responses.
 		// Release the memory first: a large response queued ahead may need it.
 		mem.Release()
@@ -92,8 +94,12 @@ type patchedResponse struct {
 	records    bool                // a partition has records
 	outOfRange bool                // an offset is out of range
 	passedOver bool                // see fetchState.passedOver
+	reencode   bool                // partitions, records or the version must change, which no patch can do
 	decoded    *kmsg.FetchResponse // nil if it can be passed on as it is
 }
+
+// needsBroker reports whether the client's response depends on another request to the broker.
+func (a patchedResponse) needsBroker() bool { return a.outOfRange || a.passedOver }
 
 // patchResponse fixes error codes, epochs and offsets in place, and decodes the response only if more must change.
 func (f *fetchState) patchResponse(raw []byte) (a patchedResponse, err error) {
@@ -101,44 +107,71 @@ func (f *fetchState) patchResponse(raw []byte) (a patchedResponse, err error) {
 	if err != nil {
 		return a, err
 	}
-	decode, room := f.partial || !f.sameEncoding(), int(f.req.MaxBytes)-len(body)
+	a.reencode = f.partial || !f.sameEncoding()
+	room := int(f.req.MaxBytes) - len(body)
 	resp, err := kafkawire.WalkFetchResponse(f.version, body, func(p *kafkawire.FetchResponsePartition) {
-		var asked *fetchPart
-		if f.compacted || f.deleted || f.epochs || f.small {
-			asked = f.find(string(p.Topic), p.Partition)
-			decode = decode || len(p.Records) > 0 && f.mayHaveFillers(asked) && kafkawire.HasHidden(p.Records)
-			if asked != nil {
-				p.RaiseLogStart(asked.start)
-				f.restoreAppendTime(asked, p.Records)
-				_, oversized := kafkawire.Oversized(p.Records, asked.limit)
-				decode = decode || oversized
-				stable, end := p.Ends()
-				a.passedOver = a.passedOver || p.ErrorCode() == 0 && f.passedOver(asked, p.Records, ends{stable, end}, room)
-			}
-		}
-		asked.showEpoch(p.Records)
-		a.records = a.records || len(p.Records) > 0
-		code := p.ErrorCode()
-		if a.first == 0 {
-			a.first = code
-		}
-		switch code {
-		case 0:
-		case kerr.OffsetOutOfRange.Code:
-			a.outOfRange = true
-		default:
-			p.SetErrorCode(brokerCode(code))
-		}
-		if p.PreferredReadReplica() >= 0 {
-			p.SetPreferredReadReplica(-1)
-		}
+		f.patchRecords(p, room, &a)
+		patchCodes(p, &a)
 	})
-	if err != nil || !decode && !a.outOfRange && !a.passedOver && resp.ErrorCode == 0 && resp.SessionID == 0 && !resp.Tagged {
+	if err != nil {
 		return a, err
+	}
+
+	hasBrokersFields := resp.ErrorCode != 0 || resp.SessionID != 0 || resp.Tagged
+	if !a.reencode && !a.needsBroker() && !hasBrokersFields {
+		return a, nil
 	}
 	a.decoded = kmsg.NewPtrFetchResponse()
 	a.decoded.SetVersion(f.version)
 	return a, kafkawire.ReadResponse(a.decoded, body)
+}
+
+// patchRecords fixes a partition's log start offset and batches in place, and notes in a what is left to do. room is the unused
+// part of the request's max_bytes.
+func (f *fetchState) patchRecords(p *kafkawire.FetchResponsePartition, room int, a *patchedResponse) {
+	if len(p.Records) > 0 {
+		a.records = true
+	}
+	needsPatch := f.compacted || f.deleted || f.epochs || f.small
+	if !needsPatch {
+		return
+	}
+	asked := f.find(string(p.Topic), p.Partition)
+	if asked == nil {
+		return
+	}
+
+	if !a.reencode && len(p.Records) > 0 && f.mayHaveFillers(asked) {
+		a.reencode = kafkawire.HasHidden(p.Records)
+	}
+	p.RaiseLogStart(asked.start)
+	f.restoreAppendTime(asked, p.Records)
+	if _, oversized := kafkawire.Oversized(p.Records, asked.limit); oversized {
+		a.reencode = true
+	}
+	if !a.passedOver && p.ErrorCode() == 0 {
+		stable, end := p.Ends()
+		a.passedOver = f.passedOver(asked, p.Records, ends{stable, end}, room)
+	}
+	asked.showEpoch(p.Records)
+}
+
+// patchCodes translates a partition's error and removes the broker's preferred read replica, in place. It notes the error in a.
+func patchCodes(p *kafkawire.FetchResponsePartition, a *patchedResponse) {
+	code := p.ErrorCode()
+	if a.first == 0 {
+		a.first = code
+	}
+	switch code {
+	case 0:
+	case kerr.OffsetOutOfRange.Code:
+		a.outOfRange = true
+	default:
+		p.SetErrorCode(brokerCode(code))
+	}
+	if p.PreferredReadReplica() >= 0 {
+		p.SetPreferredReadReplica(-1)
+	}
 }
 
 // reply sends resp, in the client's version.
@@ -165,7 +198,10 @@ func (f *fetchState) finishResponse(resp *kmsg.FetchResponse) *kmsg.FetchRespons
 	if resp.ErrorCode != 0 { // the broker sees no fetch session, so the error is not about the client's
 		return f.failed(upstream.ErrGarbage)
 	}
-	resp.SessionID, resp.Brokers, resp.UnknownTags = 0, nil, kmsg.Tags{}
+	resp.SessionID = 0
+	resp.Brokers = nil
+	resp.UnknownTags = kmsg.Tags{}
+
 	clean := kmsg.NewFetchResponseTopicPartition()
 	for i := range resp.Topics {
 		t := &resp.Topics[i]
@@ -173,25 +209,40 @@ func (f *fetchState) finishResponse(resp *kmsg.FetchResponse) *kmsg.FetchRespons
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
 			asked := f.find(t.Topic, p.Partition)
-			if p.ErrorCode = brokerCode(p.ErrorCode); p.ErrorCode == kerr.OffsetOutOfRange.Code {
-				var start int64
-				if p.ErrorCode, start = f.outOfRange(asked); start >= 0 {
-					p.LogStartOffset = start
-				}
-			}
-			if asked != nil && p.ErrorCode == 0 && p.LogStartOffset >= 0 {
-				p.LogStartOffset = max(p.LogStartOffset, asked.start)
-			}
-			if asked != nil && p.ErrorCode == 0 && p.LastStableOffset >= 0 {
-				p.LastStableOffset = max(p.LastStableOffset, asked.start)
-			}
+			f.correctOffsets(asked, p)
 			f.restoreAppendTime(asked, p.RecordBatches)
 			p.RecordBatches = f.shown(asked, asked.withinLimit(p.RecordBatches))
+
 			p.PreferredReadReplica = -1
-			p.DivergingEpoch, p.CurrentLeader, p.SnapshotID, p.UnknownTags = clean.DivergingEpoch, clean.CurrentLeader, clean.SnapshotID, kmsg.Tags{}
+			p.DivergingEpoch = clean.DivergingEpoch
+			p.CurrentLeader = clean.CurrentLeader
+			p.SnapshotID = clean.SnapshotID
+			p.UnknownTags = kmsg.Tags{}
 		}
 	}
 	return f.addOthers(resp)
+}
+
+// correctOffsets makes a partition's error and offsets true of the cluster, and not only of the broker. asked may be nil.
+func (f *fetchState) correctOffsets(asked *fetchPart, p *kmsg.FetchResponseTopicPartition) {
+	p.ErrorCode = brokerCode(p.ErrorCode)
+	if p.ErrorCode == kerr.OffsetOutOfRange.Code {
+		code, start := f.outOfRange(asked)
+		p.ErrorCode = code
+		if start >= 0 {
+			p.LogStartOffset = start
+		}
+	}
+	if asked == nil || p.ErrorCode != 0 {
+		return
+	}
+
+	if p.LogStartOffset >= 0 {
+		p.LogStartOffset = max(p.LogStartOffset, asked.start)
+	}
+	if p.LastStableOffset >= 0 {
+		p.LastStableOffset = max(p.LastStableOffset, asked.start)
+	}
 }
 
 // restoreAppendTime restores the timestamp type LogAppendTime, in place, in batches that lost it to compaction.
@@ -226,7 +277,8 @@ func (p *fetchPart) showEpoch(records []byte) {
 // find returns the requested partition, nil if the broker responded with one that was not requested.
 func (f *fetchState) find(topic string, partition int32) *fetchPart {
 	if f.next < len(f.parts) { // brokers mostly keep the request's order
-		if p := &f.parts[f.next]; p.partition == partition && p.name == topic {
+		p := &f.parts[f.next]
+		if p.partition == partition && p.name == topic {
 			f.next++
 			return p
 		}
@@ -249,7 +301,8 @@ func (f *fetchState) find(topic string, partition int32) *fetchPart {
 func (f *fetchState) addOthers(resp *kmsg.FetchResponse) *kmsg.FetchResponse {
 	a := fetchReply{FetchResponse: resp}
 	for i := range f.parts {
-		switch p := &f.parts[i]; {
+		p := &f.parts[i]
+		switch {
 		case p.code != 0:
 			a.add(p, p.code, unknownEnds)
 		case p.replica != 0 || p.own != nil:
@@ -268,9 +321,14 @@ type fetchReply struct {
 // emptyPartition returns a partition without records. Its lists are empty as Kafka's: some clients do not expect null.
 func emptyPartition(partition int32, code int16, e ends) kmsg.FetchResponseTopicPartition {
 	fp := kmsg.NewFetchResponseTopicPartition()
-	fp.Partition, fp.ErrorCode = partition, code
-	fp.HighWatermark, fp.LastStableOffset, fp.LogStartOffset, fp.PreferredReadReplica = e.end, e.stable, -1, -1
-	fp.RecordBatches, fp.AbortedTransactions = []byte{}, []kmsg.FetchResponseTopicPartitionAbortedTransaction{}
+	fp.Partition = partition
+	fp.ErrorCode = code
+	fp.HighWatermark = e.end
+	fp.LastStableOffset = e.stable
+	fp.LogStartOffset = -1
+	fp.PreferredReadReplica = -1
+	fp.RecordBatches = []byte{}
+	fp.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{}
 	return fp
 }
 
@@ -284,7 +342,8 @@ func (r *fetchReply) add(p *fetchPart, code int16, e ends) {
 		fp.LogStartOffset = p.start // see outOfRange
 	}
 	if p.own != nil {
-		fp.RecordBatches, fp.LogStartOffset = p.own, 0
+		fp.RecordBatches = p.own
+		fp.LogStartOffset = 0
 	}
 	if r.at == nil {
 		r.at = make(map[string]int)
@@ -295,113 +354,8 @@ func (r *fetchReply) add(p *fetchPart, code int16, e ends) {
 	i, ok := r.at[p.name]
 	if !ok {
 		i = len(r.Topics)
-		r.at[p.name], r.Topics = i, append(r.Topics, kmsg.FetchResponseTopic{Topic: p.name})
+		r.at[p.name] = i
+		r.Topics = append(r.Topics, kmsg.FetchResponseTopic{Topic: p.name})
 	}
 	r.Topics[i].Partitions = append(r.Topics[i].Partitions, fp)
-}
-
-// failed builds the response if the broker gave none. If a long poll ended because some partitions lost their leader
-// here, the others are empty, without an error. After any other cause all get NOT_LEADER_OR_FOLLOWER.
-func (f *fetchState) failed(cause error) *kmsg.FetchResponse {
-	f.r.NoteBroker(cause)
-	a := fetchReply{FetchResponse: kmsg.NewPtrFetchResponse()}
-	v := f.r.Cluster.View()
-	for i := range f.parts {
-		p := &f.parts[i]
-		if !p.served() {
-			continue
-		}
-		code, e := kerr.NotLeaderForPartition.Code, unknownEnds
-		if errors.Is(cause, upstream.ErrLeadershipLost) && f.r.stillServes(v, p) {
-			// Send a high watermark: without one librdkafka would conclude that it has reached the end.
-			ctx, cancel := context.WithTimeout(f.r.Context, endOffsetTimeout)
-			if now, known := f.r.endsOf(ctx, p); known {
-				code, e = 0, now
-			}
-			cancel()
-		}
-		a.add(p, code, e)
-	}
-	return f.addOthers(a.FetchResponse)
-}
-
-const endOffsetTimeout = 5 * time.Second
-
-// outOfRange returns the error for an offset that the local broker does not have. OFFSET_OUT_OF_RANGE makes a consumer
-// reset its position, so it must be true of the cluster and not only of one broker:
-//
-//   - Below the log start offset the records are deleted: the error is true.
-//   - Up to the cluster's log end offset the broker only lags: the client retries after OFFSET_NOT_AVAILABLE.
-//   - Beyond that the error is true once a majority confirms this leader. A follower cannot know: it may lag.
-//
-// start is the broker's log start offset if this node serves as a follower, else -1.
-func (f *fetchState) outOfRange(p *fetchPart) (code int16, start int64) {
-	if p == nil {
-		return kerr.NotLeaderForPartition.Code, -1
-	}
-	ctx, cancel := context.WithTimeout(f.r.Context, endOffsetTimeout)
-	defer cancel()
-	first, err := f.logStart(ctx, p)
-	switch {
-	case err != nil:
-		return kerr.NotLeaderForPartition.Code, -1
-	case p.offset < first && p.followed:
-		// Clients go back to the leader, whose log may start earlier, if they see that their
-		// offset is below the start and above the high watermark, which is unknown
-		// (FetchCollector, rdkafka_fetcher.c).
-		return kerr.OffsetOutOfRange.Code, first
-	case p.offset < first:
-		return kerr.OffsetOutOfRange.Code, -1
-	case p.followed:
-		return kerr.OffsetNotAvailable.Code, -1
-	}
-	end, err := f.r.Cluster.EndOffset(ctx, p.topic, p.partition, false)
-	if err == nil && p.offset > end {
-		if !f.r.Cluster.Confirmed(ctx, f.r.Arrived, []proxy.TopicPartition{p.topic.At(p.partition)})[0] {
-			return kerr.NotLeaderForPartition.Code, -1
-		}
-		end, err = f.r.Cluster.EndOffset(ctx, p.topic, p.partition, false)
-	}
-	switch {
-	case err != nil:
-		return kerr.NotLeaderForPartition.Code, -1
-	case p.offset > end:
-		return kerr.OffsetOutOfRange.Code, -1
-	}
-	return kerr.OffsetNotAvailable.Code, -1
-}
-
-// logStart asks the broker for a partition's log start offset, which a Fetch response with OFFSET_OUT_OF_RANGE lacks
-// (UnifiedLog.read).
-func (f *fetchState) logStart(ctx context.Context, p *fetchPart) (int64, error) {
-	req := kmsg.NewPtrListOffsetsRequest()
-	req.SetVersion(1)
-	req.ReplicaID = -1
-	asked := kmsg.NewListOffsetsRequestTopicPartition()
-	asked.Partition, asked.Timestamp, asked.CurrentLeaderEpoch = p.partition, earliestTimestamp, -1
-	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: p.name, Partitions: []kmsg.ListOffsetsRequestTopicPartition{asked}}}
-	resp, err := client.AskInternal[*kmsg.ListOffsetsResponse](ctx, &f.r.Request, req)
-	if err != nil {
-		return 0, err
-	}
-	for _, t := range resp.Topics {
-		for _, part := range t.Partitions {
-			if t.Topic == p.name && part.Partition == p.partition {
-				return part.Offset, kerr.ErrorForCode(part.ErrorCode)
-			}
-		}
-	}
-	return 0, fmt.Errorf("list offsets of %s/%d: %w", p.name, p.partition, upstream.ErrGarbage)
-}
-
-// brokerCode translates the local broker's error about a partition that this node leads. The broker knows nothing of
-// the cluster's leaders: "unknown", "not leader" and fenced epochs only mean that it is not ready, so the client must
-// retry.
-func brokerCode(code int16) int16 {
-	switch code {
-	case kerr.UnknownTopicOrPartition.Code, kerr.LeaderNotAvailable.Code, kerr.NotLeaderForPartition.Code,
-		kerr.ReplicaNotAvailable.Code, kerr.FencedLeaderEpoch.Code, kerr.UnknownLeaderEpoch.Code, kerr.UnknownTopicID.Code:
-		return kerr.NotLeaderForPartition.Code
-	}
-	return code
 }

@@ -27,7 +27,10 @@ const (
 // mayStream reports whether the response's length will be known from the broker's. It is not if the node adds partitions,
 // hides fillers, splits a merged batch to fit a small limit, or must encode the response in another way.
 func (f *fetchState) mayStream() bool {
-	return !f.partial && !f.compacted && !f.small && f.sameEncoding() && time.Now().UnixNano() >= f.r.c.clientState.fetches.noStreamUntil.Load()
+	if f.partial || f.compacted || f.small || !f.sameEncoding() {
+		return false
+	}
+	return time.Now().UnixNano() >= f.r.c.clientState.fetches.noStreamUntil.Load()
 }
 
 // respondStream starts to stream a response of which only head has arrived, if it is the next one to be written.
@@ -56,16 +59,20 @@ func (f *fetchState) respondStream(head []byte, size int, rest *upstream.Stream)
 			return s.Pass(to, io.MultiReader(bytes.NewReader(body), rest), size-len(header), buf)
 		})
 	}
-	return kafkawire.SetCorrelationID(header, r.CorrelationID) == nil && r.slot.finishStream(header, size+f.named.growth, rest, pass)
+	if err := kafkawire.SetCorrelationID(header, r.CorrelationID); err != nil {
+		return false
+	}
+	return r.slot.finishStream(header, size+f.named.growth, rest, pass)
 }
 
 // visitStreamed patches one partition of a streamed response, on the connection's writer goroutine.
 func (f *fetchState) visitStreamed(p *kafkawire.FetchResponsePartition) (epoch int32) {
 	var asked *fetchPart
 	if f.deleted || f.epochs { // only then may its log start or leader epoch need a patch
-		if asked = f.find(string(p.Topic), p.Partition); asked != nil {
-			p.RaiseLogStart(asked.start)
-		}
+		asked = f.find(string(p.Topic), p.Partition)
+	}
+	if asked != nil {
+		p.RaiseLogStart(asked.start)
 	}
 	code := brokerCode(p.ErrorCode())
 	if code == kerr.OffsetOutOfRange.Code {

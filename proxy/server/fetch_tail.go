@@ -61,12 +61,18 @@ func (f *fetchState) serveFromMemory() bool {
 		return false
 	}
 
-	t := &tailRead{fetchState: f, keys: make([]proxy.TopicPartition, len(f.parts)), wake: make(chan struct{}, 1), deadline: time.Now().Add(f.maxWait())}
+	t := &tailRead{
+		fetchState: f,
+		keys:       make([]proxy.TopicPartition, len(f.parts)),
+		wake:       make(chan struct{}, 1),
+		deadline:   time.Now().Add(f.maxWait()),
+	}
 	for i := range f.parts {
 		t.keys[i] = f.parts[i].topic.At(f.parts[i].partition)
 	}
-	var ok bool
-	if t.stop, ok = f.r.Cluster.WatchTails(t.keys, t.wake); !ok || !t.read() || !mayReadAll(f.r, f.parts) {
+	var watched bool
+	t.stop, watched = f.r.Cluster.WatchTails(t.keys, t.wake)
+	if !watched || !t.read() || !mayReadAll(f.r, f.parts) {
 		t.stop()
 		return false
 	}
@@ -105,7 +111,9 @@ func (f *fetchState) mayUseMemory() bool {
 
 // read takes all that the tails have. It returns false if the broker must serve the request.
 func (t *tailRead) read() bool {
-	t.batches, t.found, t.bytes = t.batches[:0], t.found[:0], 0
+	t.batches = t.batches[:0]
+	t.found = t.found[:0]
+	t.bytes = 0
 	for i, key := range t.keys {
 		before := len(t.batches)
 		batches, end, ok := t.r.Cluster.ReadTail(t.batches, key, t.parts[i].offset)
@@ -114,7 +122,9 @@ func (t *tailRead) read() bool {
 			found.bytes += len(b)
 		}
 
-		t.batches, t.found, t.bytes = batches, append(t.found, found), t.bytes+found.bytes
+		t.batches = batches
+		t.found = append(t.found, found)
+		t.bytes += found.bytes
 		if !ok || found.bytes > int(t.parts[i].maxBytes) || t.bytes > int(t.req.MaxBytes) {
 			return false
 		}
@@ -128,14 +138,17 @@ func (t *tailRead) hasEnough() bool { return t.bytes >= int(min(t.req.MinBytes, 
 func (t *tailRead) wait(poll *memoryPoll) {
 	inMemory, err := t.awaitRecords(poll)
 	t.stop()
-	switch {
-	case err != nil:
+	if err != nil {
 		t.reply(t.failed(err))
-	case !inMemory || !t.respond():
-		t.req.MaxWaitMs = setMaxWait(t.r, time.Until(t.deadline))
-		if err := t.askBroker(); err != nil {
-			t.r.slot.abandon(err)
-		}
+		return
+	}
+	if inMemory && t.respond() {
+		return
+	}
+
+	t.req.MaxWaitMs = setMaxWait(t.r, time.Until(t.deadline))
+	if err := t.askBroker(); err != nil {
+		t.r.slot.abandon(err)
 	}
 }
 
@@ -176,7 +189,8 @@ func (t *tailRead) respond() bool {
 	}
 	for i := range t.parts {
 		p := &t.parts[i]
-		if p.start = t.r.Cluster.LogStart(t.keys[i]); p.offset < p.start { // the records were deleted during the wait
+		p.start = t.r.Cluster.LogStart(t.keys[i])
+		if p.offset < p.start { // the records were deleted during the wait
 			p.code = kerr.OffsetOutOfRange.Code
 			return false
 		}
@@ -194,16 +208,20 @@ func (t *tailRead) respond() bool {
 
 // response has one entry for each run of partitions of a topic, as Kafka's has.
 func (t *tailRead) response() *kmsg.FetchResponse {
-	resp, records, batches := kmsg.NewPtrFetchResponse(), make([]byte, 0, t.bytes), t.batches
+	resp := kmsg.NewPtrFetchResponse()
+	records := make([]byte, 0, t.bytes)
+	batches := t.batches
 	for i, found := range t.found {
-		p, from := &t.parts[i], len(records)
+		p := &t.parts[i]
+		from := len(records)
 		for _, b := range batches[:found.batches] {
 			records = append(records, b...)
 		}
 		batches = batches[found.batches:]
 
 		fp := emptyPartition(p.partition, 0, ends{found.end, found.end})
-		fp.LogStartOffset, fp.RecordBatches = p.start, t.shown(p, records[from:])
+		fp.LogStartOffset = p.start
+		fp.RecordBatches = t.shown(p, records[from:])
 		if !t.req.ReadCommitted {
 			fp.AbortedTransactions = nil
 		}
