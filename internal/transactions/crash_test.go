@@ -197,6 +197,55 @@ func TestTruncatedMarkerOfARecoveryIsWrittenAgain(t *testing.T) {
 	})
 }
 
+// The end of a later transaction tells a partition to forget all completed ones. But only the partition knows a transaction that the
+// catalog has lost, so it must remember that transaction for as long as its marker may be truncated.
+func TestMarkerOfARecoveryIsRememberedUntilTheBrokerHasIt(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, clustertest.Running, nil)
+		m := r.leader(1)
+		tp := r.at(1)
+		lost := &client{r: r}
+		lost.Producer = 99
+		transaction := partlog.Transaction{Number: 99, Writer: partlog.NewWriter(99)}
+		res, err := m.Node.Group(1).ProposeAndWait(r.Ctx(), fsm.AppendInTransactionCommand(tp, transaction, lost.batch(1)))
+		if err != nil || res.Verdict != fsm.Appended {
+			t.Fatalf("%+v, %v", res, err)
+		}
+		cut := fsm.Truncate{TP: tp, Offset: 1}
+		m.Node.Group(1).Read(func(g *fsm.Group) {
+			cut.Hash = g.Partitions[tp].Hash
+			cut.Sequence = g.Partitions[tp].Sequence
+		})
+
+		r.recover(m.ID)
+		m = r.Members[m.ID]
+		r.ends(0, 2, 0)
+		later := r.producer("later", time.Hour)
+		commitWithBrokerAt := func(end int64) {
+			m.Applier.Edit(func() { m.Applier.Ends = map[fsm.TP]int64{tp: end} })
+			// The transaction has no records, so it gets no marker and completes without the broker.
+			r.is("AddPartitionsToTxn", later.add(1), nil)
+			r.is("commit", later.end(true), nil)
+			later.becomes("CompleteCommit")
+		}
+
+		commitWithBrokerAt(1) // the broker has the record, but not the marker
+		m.Node.Group(1).Read(func(g *fsm.Group) { cut.Index = g.Index })
+		res, err = m.Node.Group(1).ProposeAndWait(r.Ctx(), fsm.Control(fsm.KindTruncate, cut))
+		if err != nil || res.Verdict == fsm.Rejected {
+			t.Fatalf("%+v, %v", res, err)
+		}
+		r.HoldsPartition(m, 1, tp, "the truncated marker again", func(p *fsm.Partition) bool { return p.NextOffset == 2 })
+		r.lastIs(1, "abort")
+
+		commitWithBrokerAt(2)
+		r.HoldsPartition(m, 1, tp, "no transaction from before the recovery", func(p *fsm.Partition) bool {
+			return p.MarkersEndBelow(transaction.Number+1) == 0
+		})
+	})
+}
+
 // A topic that was created again takes any first sequence.
 func TestSecondBatchDoesNotOvertakeTheFirst(t *testing.T) {
 	t.Parallel()
