@@ -3,7 +3,6 @@ package requests
 import (
 	"context"
 	"time"
-	"unsafe"
 
 	"lockstep/fsm"
 	"lockstep/kafkawire"
@@ -16,7 +15,7 @@ import (
 const permissionsSettle = rights.Lifetime + time.Second
 
 // TailSource has the batches that this node has acknowledged ahead of its broker, and the tails of its logs. The methods have the
-// contracts of proxy.Tails, where AwaitPromised is called AwaitBroker. They must not modify partitions.
+// contracts of proxy.Tails, where AwaitPromised is called AwaitBroker.
 type TailSource interface {
 	AwaitPromised(ctx context.Context, partitions []fsm.TP, poll time.Duration) (failed []int)
 	WatchTails(partitions []fsm.TP, wake chan<- struct{}) (stop func(), ok bool)
@@ -80,9 +79,10 @@ func (t *Tails) ReadTail(into []kafkawire.Batch, p proxy.TopicPartition, offset 
 	return t.Source.ReadTail(into, fsm.TP(p), offset)
 }
 
-// asTPs returns a slice that aliases partitions. A copy would escape through TailSource, and cost every Fetch an allocation. The
-// conversion of the pointer compiles only while both types have the same fields.
 func asTPs(partitions []proxy.TopicPartition) []fsm.TP {
-	first := (*fsm.TP)(unsafe.SliceData(partitions))
-	return unsafe.Slice(first, len(partitions))
+	tps := make([]fsm.TP, len(partitions))
+	for i, p := range partitions {
+		tps[i] = fsm.TP(p)
+	}
+	return tps
 }
