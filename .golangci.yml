@@ -154,7 +154,8 @@ linters:
         apply-parts:
           list-mode: lax
           files: ["${base-path}/internal/replica/apply/*/*.go"]
-          allow: [lockstep/internal/replica/apply/backlog, lockstep/internal/replica/apply/store, lockstep/internal/replica/apply/topics]
+          allow: [lockstep/internal/replica/apply/backlog, lockstep/internal/replica/apply/logindex, lockstep/internal/replica/apply/spool,
+            lockstep/internal/replica/apply/store, lockstep/internal/replica/apply/topics]
           deny:
             - {pkg: lockstep/internal/replica/apply, desc: "the applier's parts know no lanes"}
         repair:

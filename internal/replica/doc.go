@@ -6,6 +6,7 @@
 //
 //   - apply writes each committed batch to the broker exactly once.
 //   - repair copies missing batches from another node's broker, and verifies the local broker's logs.
+//   - rebuild deletes a quarantined replica, so that it is copied again.
 //   - throttle limits the rate of copies, and copytime estimates their duration.
 //   - saved preserves records that only the local broker has, before its replica is deleted.
 //   - retention deletes records at the same offsets on all brokers.

@@ -105,8 +105,7 @@ type Applier struct {
 	changes watch.Index        // grows with state changes of lanes
 	after   delays
 
-	keysMu sync.Mutex
-	life   sync.Mutex // held by Open and Close
+	life sync.Mutex // held by Open and Close
 
 	mu    sync.RWMutex // guards lanes
 	lanes map[fsm.TP]*lane
@@ -144,6 +143,7 @@ func (a *Applier) Open(logs map[uint32]Log, fetcher Fetcher, scrubber *repair.Sc
 		if err != nil {
 			return err
 		}
+		f.sources.Spool = f.spool.Spool
 		a.feeders[id] = f
 	}
 	for _, f := range a.feeders {
@@ -326,7 +326,7 @@ func (a *Applier) startLane(l *lane, inCheckpoint bool) {
 	a.mu.Lock()
 	a.lanes[l.tp] = l
 	a.mu.Unlock()
-	a.wg.Go((&worker{l: l, p: p, backoff: minBackoff}).run)
+	a.wg.Go((&worker{l: l, p: p, retries: retries{backoff: minBackoff}}).run)
 }
 
 func (a *Applier) dropLane(tp fsm.TP) {

@@ -4,86 +4,89 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
+	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/apply/backlog"
+	"lockstep/internal/replica/apply/catchup"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/failpoint"
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 )
 
-// connection is the state of one broker connection of a pipe. It reads the broker's log end offset once, and compares it with
-// the committed log. The pipe sends nothing until they agree.
-type connection struct {
-	p              *pipe
-	sess           Session
-	copies         *copySession // nil before the first copied batch
-	revoked        <-chan struct{}
-	results        chan broker.Result // responses, in the order of the appends; nil before the first
-	end            int64
-	last           kafkawire.Batch // without its records; nil if the log is empty, or retention or compaction removed its end
-	agreed         bool            // the broker's log end agrees with the committed log
-	moment         repair.Moment   // the time at which end was read
-	success        bool            // an append succeeded
-	start          int64           // the broker's log start offset
-	methodChosen   bool            // see awaitedLoad
-	lost           lostCheck
-	stableCompared bool      // see compareStable
-	endCheckAt     time.Time // when to read the log end offset, as a marker's response has none; zero: never
+// attach is the phase that reads the broker's log end offset and last batch, and returns when they agree with the committed log. A lane
+// attaches when the node starts and after every lost connection, because the broker may have restarted and lost batches. It sends
+// nothing meanwhile.
+func (conn *connection) attach(ctx context.Context) error {
+	if err := conn.findLog(ctx); err != nil {
+		return err
+	}
+	agreed, err := conn.compareStart()
+	if err != nil {
+		return err
+	}
+
+	for !agreed { // the broker has batches that the lane has not passed yet
+		if conn.p.hasRequests() {
+			return errReconnect
+		}
+		if agreed, err = conn.skipPresent(); agreed || err != nil {
+			return err
+		}
+		if err := conn.awaitCommitted(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-// connect reads the broker's log end offset and last batch. The topic already exists on the broker. A lane connects when the node
-// starts and after every lost connection, because the broker may have restarted and lost batches. compareStart then decides where
-// the lane resumes.
-func connect(ctx context.Context, p *pipe, sess Session, revoked <-chan struct{}) (*connection, error) {
+// findLog reads where the broker's log starts and ends, and finds out whether these are the files that the lane has written.
+func (conn *connection) findLog(ctx context.Context) error {
+	p := conn.p
 	l := p.l
-	if l.copying.load != nil { // only this goroutine changes it
+	s := l.view()
+	if s.cursor.source == fromSegmentFiles {
 		p.startOver()
 	}
 	if err := p.followBinding(); err != nil {
-		return nil, err
+		return err
 	}
-	if l.shown.state == StateOpening { // only this goroutine changes it
-		l.setState(StateConnecting, "")
+	if s.shown.state == StateOpening {
+		l.enter(detached{}, laneStatus{state: StateConnecting})
 	}
-	if (!sess.Fences() || p.sentOld) && !p.noLateAppends {
-		if !watch.Pause(ctx, lateAppends) {
-			return nil, context.Cause(ctx)
-		}
+	mayRepeat := !conn.sess.Fences() || p.sentOld // the broker would not recognise a duplicate
+	if mayRepeat && !p.noLateAppends && !watch.Pause(ctx, lateAppends) {
+		return context.Cause(ctx)
 	}
 	p.markers.inFlight = false
 	failpoint.Hit(failpoint.ConnectBefore)
-	conn := &connection{p: p, sess: sess, revoked: revoked}
 
 	err := conn.readBroker(ctx)
-	if watch.Closed(sess.Done()) {
-		return nil, errConnectionLost // the broker may have restarted with other files, so the offsets may not be the bound topic's
+	if watch.Closed(conn.sess.Done()) {
+		return errConnectionLost // the broker may have restarted with other files, so the offsets may not be the bound topic's
 	}
 	p.noLateAppends = true
 	if err != nil {
-		return nil, err
+		return err
 	}
 
-	if err := l.copying.trust.Connected(conn.end == 0); err != nil {
-		return nil, err
+	if err := l.copied.trust.Connected(conn.end == 0); err != nil {
+		return err
 	}
 	if err := conn.checkReturn(); err != nil {
-		return nil, err
+		return err
 	}
 	p.sentEnd = max(p.sentEnd, conn.end)
 	failpoint.Hit(failpoint.ConnectAfter)
-	return conn, nil
+	return nil
 }
 
 func (conn *connection) readBroker(ctx context.Context) error {
 	l := conn.p.l
 	b := l.a.cfg.Broker
-	l.mu.Lock()
-	l.start.have = 0 // the broker saves its log start offset once a minute, so a crash may lower it
-	l.mu.Unlock()
+	l.start.forget() // the broker saves its log start offset once a minute, so a crash may lower it
 	start, end, err := b.LogEnd(ctx, l.name, l.tp.Partition)
 	if err != nil {
 		return fmt.Errorf("read the log end offset: %w", err)
@@ -122,84 +125,110 @@ func (conn *connection) readBroker(ctx context.Context) error {
 	return nil
 }
 
-// compareStart checks that the lane's batches continue the broker's log. If they do not, the lane starts over at the
-// newest checkpoint.
-func (conn *connection) compareStart() error {
-	p, l := conn.p, conn.p.l
-	acked := l.progress.acked // only this goroutine changes it
-	known := max(acked, l.progress.prevBatch.End())
+// compareStart checks that the lane's batches continue the broker's log. If they do not, the lane starts over at the newest
+// checkpoint. It reports false if the broker's log ends among the batches that are yet to come.
+func (conn *connection) compareStart() (agreed bool, err error) {
+	p := conn.p
+	l := p.l
+	progress := l.view().progress
+	previous := progress.prevBatch
+	known := max(progress.acked, previous.End())
 	if !p.restarting && conn.end < known {
 		p.startOver()
 	}
 	if p.restarting {
-		if err := conn.startFromCheckpoint(acked); err != nil {
-			return err
+		if previous, err = conn.startFromCheckpoint(progress.acked); err != nil {
+			return false, err
 		}
-		known = l.progress.prevBatch.End()
+		known = previous.End()
 	}
 	if conn.end > known {
-		return nil // skipPresent compares the batches as they are queued
+		return false, nil
 	}
-	if p.last == nil && l.progress.prevBatch.Count > 0 {
-		p.last = l.progress.prevBatch.WithoutBytes()
+
+	if p.last == nil && previous.Count > 0 {
+		p.last = previous.WithoutBytes()
 	}
 	if p.last != nil && p.last.End() == conn.end {
 		if err := conn.compareLast(l.tp.Topic, p.last, l.compacted.Load()); err != nil {
-			return err
+			return false, err
 		}
 	}
-	conn.noteAgreed()
+	conn.countAgreed()
 	p.advance(conn.end, backlog.Load{})
-	return nil
+	return true, nil
 }
 
-// noteAgreed notes that the broker's log agrees with the committed log up to its end.
-func (conn *connection) noteAgreed() {
-	p, l := conn.p, conn.p.l
-	conn.agreed = true
-	l.mu.Lock()
-	copying := l.copying.target > 0
-	l.mu.Unlock()
-	if old := p.inCheckpoint || conn.end > 0; old && !p.everAgreed && !copying {
-		l.a.countRecovery(l, PathReplay, "log-end-offset", conn.end)
+// countAgreed counts the first time that the broker's log agrees with the committed log up to its end, unless it is new or copied.
+func (conn *connection) countAgreed() {
+	p := conn.p
+	old := p.inCheckpoint || conn.end > 0
+	if old && !p.everAgreed && p.l.view().progress.target == 0 {
+		p.l.a.countRecovery(p.l, PathReplay, "log-end-offset", conn.end)
 	}
 	p.everAgreed = true
 }
 
-// startFromCheckpoint makes the lane resume at the newest checkpoint. If the broker's log ends below that, the missing
-// part is first copied from a peer.
-func (conn *connection) startFromCheckpoint(acked int64) error {
-	p, l := conn.p, conn.p.l
+// startFromCheckpoint makes the lane resume at the newest checkpoint. If the broker's log ends below that, the missing part is first
+// copied from a peer. It returns the batch before the lane's first one.
+func (conn *connection) startFromCheckpoint(acked int64) (previous backlog.Item, err error) {
+	p := conn.p
+	l := p.l
 	checkpoint, err := l.f.checkpoint()
 	if err != nil {
-		return err
+		return previous, err
 	}
 	l.f.skipIfAhead(l, checkpoint.Index)
-	r := &resume{from: checkpoint.OnlyPartition(l.tp), adopted: l.adopted.state}
-	l.mu.Lock()
-	r.applyTruncations(l.tp, l.history.truncations)
-	l.mu.Unlock()
-	r.pos = r.end(l.tp)
-	var prev backlog.Item
-	transactions := false
-	if part := r.state(l.tp); part != nil {
-		prev, transactions = lastBatchOf(part), part.HadTransactions()
+
+	at := l.positionAt(checkpoint.OnlyPartition(l.tp))
+	if at.State != nil {
+		previous = backlog.LastOf(at.State)
 	}
 	var target int64
-	if conn.end < r.pos {
-		target = r.pos
-		prev, r.pos, r.last = conn.lastAsPrevious(), conn.end, conn.last
+	if conn.end < at.End() {
+		target = at.End()
+		previous = conn.lastAsPrevious()
+		at.Next = conn.end
+		at.Last = conn.last
 	}
 	if target > 0 || conn.end < acked {
-		r.lostFrom = new(conn.end)
+		at.LostFrom = new(conn.end)
 	}
-	p.restarting, p.sentEnd = false, conn.end
+
+	p.restarting = false
+	p.sentEnd = conn.end
+	l.resumeAt(at, &previous, target)
+	conn.countRestart(acked, target)
+	if target > 0 {
+		l.f.markIncomplete()
+	}
+	return previous, nil
+}
+
+// positionAt returns the position that follows a checkpoint.
+func (l *lane) positionAt(checkpoint *fsm.Group) *catchup.Position {
+	return catchup.AtCheckpoint(checkpoint, l.tp, l.adopted.state, l.view().history.truncations)
+}
+
+func (l *lane) resumeAt(at *catchup.Position, previous *backlog.Item, target int64) {
 	l.mu.Lock()
-	l.progress.prevBatch, l.source.resume, l.copying.target, l.copying.startIndex = prev, r, target, checkpoint.Index
-	l.progress.oldest, l.history.transactions = r.oldest(), l.history.transactions || transactions
-	l.mu.Unlock()
+	defer l.mu.Unlock()
+	l.cursor.catchUpFrom(at)
+	l.progress.prevBatch = *previous
+	l.progress.target = target
+	l.progress.startIndex = at.Index
+	l.progress.oldest = at.Oldest()
+	if at.State != nil && at.State.HadTransactions() {
+		l.history.transactions = true
+	}
+}
+
+// countRestart counts the path of a lane that has started over. acked is where the broker's log ended before.
+func (conn *connection) countRestart(acked, target int64) {
+	l := conn.p.l
+	adoptsAll := l.adopted.state != nil && target == l.adopted.state.NextOffset
 	switch {
-	case target > 0 && conn.end == 0 && l.adopted.state != nil && target == l.adopted.state.NextOffset:
+	case target > 0 && conn.end == 0 && adoptsAll:
 		l.a.countRecovery(l, PathAdopt, "copied-up-to", target)
 	case target > 0 && conn.end == 0:
 		l.a.countRecovery(l, PathWiped, "log-end-offset", conn.end, "copied-up-to", target)
@@ -208,10 +237,6 @@ func (conn *connection) startFromCheckpoint(acked int64) error {
 	case conn.end < acked:
 		l.a.countRecovery(l, PathShorter, "log-end-offset", conn.end, "was", acked)
 	}
-	if target > 0 {
-		l.f.markIncomplete()
-	}
-	return nil
 }
 
 // compareLast compares the broker's last batch with the committed batch that ends at the same offset. There is nothing
@@ -236,17 +261,14 @@ func (conn *connection) lastAsPrevious() backlog.Item {
 	return backlog.Item{Item: partlog.Item{Kind: last.Kind, Header: last.Header}}
 }
 
-// skipPresent drops batches that the broker already has, and compares the last of them.
-func (conn *connection) skipPresent() error {
+// skipPresent drops batches that the broker already has, and compares the last of them. It reports false if it needs more batches.
+func (conn *connection) skipPresent() (agreed bool, err error) {
 	p := conn.p
-	if conn.agreed {
-		return nil
-	}
 	for {
 		if len(p.pending) == 0 {
-			p.pending = p.take()
+			p.pending = p.l.nextBatches()
 			if len(p.pending) == 0 {
-				return nil
+				return false, nil
 			}
 		}
 		it := p.pending[0]
@@ -255,37 +277,47 @@ func (conn *connection) skipPresent() error {
 			p.drop(0)
 		case it.End() == conn.end:
 			if err := conn.compareLast(p.l.tp.Topic, &it, p.l.compacted.Load()); err != nil {
-				return err
+				return false, err
 			}
 			p.last = it.WithoutBytes()
 			p.drop(conn.end)
-			conn.noteAgreed()
-			return nil
+			conn.countAgreed()
+			return true, nil
 		case it.Base < conn.end && conn.mayContinue(&it):
-			return conn.appendRest()
+			return true, conn.appendRest()
 		case it.Base < conn.end:
-			return repair.CauseDivergent.Errorf("the broker's log ends at offset %d, inside the committed batch %d+%d", conn.end, it.Base, it.Count)
+			return false, repair.CauseDivergent.Errorf("the broker's log ends at offset %d, inside the committed batch %d+%d", conn.end, it.Base, it.Count)
 		default:
 			// The broker lost batches that the lane has already passed. Read them again.
 			p.startOver()
-			return errReconnect
+			return false, errReconnect
 		}
 	}
+}
+
+// awaitCommitted waits for the committed batches that the broker seems to have already.
+func (conn *connection) awaitCommitted(ctx context.Context) error {
+	if conn.p.hasRequests() { // they keep batches from the lane, and nothing would wake it
+		return errReconnect
+	}
+	_, reported := conn.p.l.f.leaderApplied.Changed()
+	if err := conn.checkExcess(); err != nil {
+		return err
+	}
+	return conn.wait(ctx, reported)
 }
 
 // checkExcess quarantines the partition if the broker's log is longer than the committed log. It does so only when this node is
 // certain that it has read the whole committed log. Until then the partition is not served.
 func (conn *connection) checkExcess() error {
-	p, l := conn.p, conn.p.l
-	if len(p.pending) > 0 {
-		return nil
-	}
+	l := conn.p.l
 	l.showOffline(fmt.Sprintf("the broker's log ends at offset %d; this node has not read the committed log that far yet", conn.end), true)
+
 	l.f.mu.Lock()
 	defer l.f.mu.Unlock()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if !l.f.hasReadUpTo(conn.moment) || !l.source.following || l.requests.restart || len(l.queue.Waiting) > 0 {
+	s := l.view()
+	hasTakenAll := s.cursor.source == fromFeeder && !s.requests.restart && len(s.queue.Waiting) == 0
+	if !hasTakenAll || !l.f.hasReadUpTo(conn.moment) {
 		return nil
 	}
 	part := l.f.machine.Partitions[l.tp]

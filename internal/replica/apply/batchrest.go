@@ -29,7 +29,7 @@ func (conn *connection) appendRest() error {
 	rest := it.Part(made)
 	freed := backlog.Load{Bytes: it.Size() - rest.Size(), Pinned: int64(it.Pinned)}
 	p.pending[0] = rest
-	conn.noteAgreed()
+	conn.countAgreed()
 	p.last = nil // the broker's last batch is only a part of a committed batch
 	p.advance(conn.end, freed)
 	return nil

@@ -52,21 +52,25 @@ func (rb RefusedBatches) BatchStatus(b Batch, voteFor int32) string {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.hurry()
-	return batchReporter{l}.batchStatus(b, voteFor)
+	l.hurry(&l.laneState)
+	return batchReporter{l, &l.laneState}.batchStatus(b, voteFor)
 }
 
-// batchReporter tells other nodes whether a lane's broker has a refused batch. The lane's mu is held.
-type batchReporter struct{ *lane }
+// batchReporter tells other nodes whether a lane's broker has a refused batch. To give a vote, the lane's mu must be held.
+type batchReporter struct {
+	l *lane
+	*laneState
+}
 
 func (r batchReporter) batchStatus(b Batch, voteFor int32) string {
 	switch {
-	case r.quarantine.pending != "" || r.shown.state == StateClosed:
+	case r.requests.quarantine != "" || r.shown.state == StateClosed:
 		return BatchUnknown
 	case slices.ContainsFunc(r.history.truncations, b.truncatedBy):
 		return BatchUnknown // the asking node has not read the truncation yet
-	case r.shown.state.quarantined():
-		if r.quarantine.index == 0 || b.Index <= r.quarantine.index || !r.addVote(b, voteFor, true) {
+	case r.quarantine() != nil:
+		index := r.quarantine().index
+		if index == 0 || b.Index <= index || !r.addVote(b, voteFor, true) {
 			return BatchUnknown
 		}
 		return BatchMissing
@@ -87,8 +91,11 @@ func (r batchReporter) batchStatus(b Batch, voteFor int32) string {
 // batch and has not accepted it since. In both cases no client got an acknowledgement from this node or read the batch here. The
 // lane must have compared the broker's log end, and no copy may have reached the batch.
 func (r batchReporter) neverHad(b Batch) bool {
-	return r.progress.compared && r.copying.target > b.Offset && r.progress.maxQueued <= b.Offset &&
-		(b.Index > r.copying.completeIndex && r.f.log.Never(b.Index) || r.refusal.saved != nil && Batch(r.refusal.saved.Batch) == b)
+	if !r.compared() || r.progress.target <= b.Offset || r.progress.maxQueued > b.Offset {
+		return false
+	}
+	skipped := b.Index > r.l.copied.completeIndex.Load() && r.l.f.log.Never(b.Index)
+	return skipped || r.refusal.saved != nil && Batch(r.refusal.saved.Batch) == b
 }
 
 // rememberedRefusal returns the batch that the broker refused before a restart and still does not have, or nil. If all Raft logs
@@ -99,7 +106,7 @@ func (r batchReporter) rememberedRefusal() *Refusal {
 	if t == nil || t.Details == nil || slices.ContainsFunc(r.history.truncations, Batch(t.Batch).truncatedBy) || !r.neverHad(Batch(t.Batch)) {
 		return nil
 	}
-	return &Refusal{Group: r.f.id, TP: r.tp, Topic: r.name, Index: t.Index, Offset: t.Offset, Sequence: t.Details.Sequence,
+	return &Refusal{Group: r.l.f.id, TP: r.l.tp, Topic: r.l.name, Index: t.Index, Offset: t.Offset, Sequence: t.Details.Sequence,
 		Hash: t.Details.Hash, Code: t.Details.Code, Message: t.Details.Message, Since: r.shown.since, Certain: t.Details.Certain}
 }
 
@@ -119,7 +126,7 @@ func (r batchReporter) addVote(b Batch, to int32, pauses bool) bool {
 // mayBeAcknowledged reports whether this node has promised a batch, or knows that another may have.
 func (r batchReporter) mayBeAcknowledged(b Batch) bool {
 	saved := r.refusal.saved // it is set whenever a refusal begins
-	return b.Offset < r.clients.promises.End || saved != nil && saved.Offset == b.Offset && saved.Details != nil && saved.Details.Certain
+	return b.Offset < r.progress.promised || saved != nil && saved.Offset == b.Offset && saved.Details != nil && saved.Details.Certain
 }
 
 // ReleaseVote releases the truncation vote of a node that will not truncate. Once no vote is left, the lane continues.

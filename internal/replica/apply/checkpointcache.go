@@ -137,7 +137,7 @@ func (f *feeder) loadCheckpoint() error {
 func (f *feeder) continueFrom(state *fsm.Group) (old *fsm.Group) {
 	old, f.machine = f.machine, state
 	f.setCursor(state.Index)
-	f.index.Reset(state.Index)
+	f.sources.Index.Reset(state.Index)
 	f.cache.raiseCheckpointIndex(state.Index)
 	return old
 }

@@ -186,23 +186,33 @@ func (f *feeder) blocked(index uint64, pass bool) (copies map[fsm.TP]int64, bloc
 
 	copies = make(map[fsm.TP]int64)
 	for tp, l := range f.lanes {
-		l.mu.Lock()
-		if l.blocks(index) {
-			f.checkpoints.blockedAt.Store(index)
-			f.checkpoints.blocker.Store(l.lane) // under the lane's lock, so that the lane sees it in unblock
-			l.hurry()
-			copies[tp], blocked = 0, !pass || l.shown.state.quarantined() || !l.belowCheckpoint()
-			if l.progress.compared { // otherwise the broker may have lost what it acknowledged
-				copies[tp] = l.progress.acked
-			}
+		s := l.holdsBack(index)
+		if s == nil {
+			continue
 		}
-		l.mu.Unlock()
-
-		if blocked {
+		if !pass || s.shown.state.quarantined() || !l.belowCheckpoint(s) {
 			return nil, true
+		}
+		copies[tp] = 0
+		if s.compared() { // otherwise the broker may have lost what it acknowledged
+			copies[tp] = s.progress.acked
 		}
 	}
 	return copies, false
+}
+
+// holdsBack returns a view of the lane if it blocks a checkpoint at index, and nil otherwise. The lane then wakes the flusher when it
+// no longer does.
+func (l *lane) holdsBack(index uint64) *laneState {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.blocks(index) {
+		return nil
+	}
+	l.f.checkpoints.blockedAt.Store(index)
+	l.f.checkpoints.blocker.Store(l) // under the lane's lock, so that the lane sees it in unblock
+	l.hurry(&l.laneState)
+	return new(l.laneState)
 }
 
 // promote makes the newest applied pending checkpoint that ok accepts the current checkpoint. If that checkpoint passes partitions
@@ -335,9 +345,9 @@ func (f *feeder) stalled(index uint64, up bool) bool {
 	}
 	stalled := false
 	for _, l := range f.lanes {
-		l.mu.Lock()
-		blocks, longWait := l.blocks(index), l.copying.target > 0 || l.copying.load != nil || l.progress.txnUnsupported
-		l.mu.Unlock()
+		s := l.view()
+		blocks := s.blocks(index)
+		longWait := s.progress.target > 0 || s.cursor.source == fromSegmentFiles || l.txnUnsupported(s)
 		if blocks && !longWait {
 			return false
 		}

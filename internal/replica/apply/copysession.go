@@ -43,7 +43,7 @@ func (conn *connection) inUse() Session {
 func (conn *connection) route(ctx context.Context, it *backlog.Item, now time.Time) (ready bool, err error) {
 	p, c := conn.p, conn.copies
 	separate := it.Copied && (it.Kind == partlog.Records || it.Kind == partlog.Filler) &&
-		p.l.shown.state == StateCopying && conn.sess.Fences()
+		p.l.view().shown.state == StateCopying && conn.sess.Fences()
 	small := max(it.Length, int(it.Count)) < smallCopy
 	choose := separate && (c == nil || c.small != small && now.Sub(c.chosen) > keepSession)
 	switch {

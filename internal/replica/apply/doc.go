@@ -9,9 +9,14 @@
 //
 // The feeder passes batches and transaction markers to lanes. A lane is the worker that applies one partition. It pipelines
 // Produce requests as an idempotent producer, whose id, epoch and sequence come from the state machine (package partlog). The
-// broker therefore rejects gaps and recognises duplicates. Start reading at feeder.go and lane.go. README.md lists the legal
-// states of a lane.
+// broker therefore rejects gaps and recognises duplicates.
 //
+// # Where to start
+//
+// worker.go runs a lane through its phases: attach.go, fill.go, follow.go and recover.go. They get their batches from cursor.go, and
+// send them through connection.go and pipe.go. feeder.go reads the Raft log, and checkpointer.go decides how much of it may be trimmed.
+//
+// A lane's mu guards laneState. Each method that takes it handles one event, and all other code reads a copy from lane.view.
 // The feeder's lock is always taken before a lane's lock, and the callbacks of waiters run with no lock held.
 //
 // # Invariants
@@ -19,12 +24,14 @@
 //   - On every connection, a lane compares the broker's log end offset and last batch with the committed log before it appends.
 //     It checks the base offset in every response.
 //   - A partition is served only while its lane is in StateReady. A replica that differs from the committed log is quarantined:
-//     it is not served until its topic has been deleted on this broker and copied again, which is called a rebuild.
+//     it is not served until its topic has been deleted on this broker and copied again, which is called a rebuild (package
+//     rebuild).
 //   - The checkpoint passes a batch only when the batch is on disk, on the broker or in package spool. The Raft log is never
 //     trimmed beyond the checkpoint. The exceptions are a leader's snapshot, and a full Raft log whose entries a majority of the
 //     other brokers has on disk. The lane then copies the missing batches from a peer (package repair).
 //   - The promised offset passes only certain batches that directly follow the broker's log, and no lane votes to truncate one of
-//     them (promise.go). Consumers may read up to that offset from the lane's tail (tail.go).
+//     them (promise.go). Consumers may read up to that offset from the lane's tail (tail.go). Only the phase follow raises the
+//     offset or has a tail.
 //   - A partition that cannot be written never blocks the other partitions of its Raft group.
 //
 // # Memory and catching up
@@ -35,7 +42,7 @@
 //
 // A lane stops following the feeder when it holds 4 MiB. While the group is over its limit, a lane stops at 256 KiB, or at once
 // if its partition is offline. At twice the limit, each lane keeps only an even share. A lane that has stopped later reads its
-// own batches from the Raft log, through package logindex.
+// own batches from the Raft log, through package catchup.
 //
 // Beyond the group's limit, lanes that are catching up take turns with 16 MiB, or with four batches if those are larger. If a
 // running broker does not accept a lane's batch within a second, the lane loses its turn and keeps only that batch.

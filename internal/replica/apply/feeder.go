@@ -12,6 +12,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/replica/apply/backlog"
+	"lockstep/internal/replica/apply/catchup"
 	"lockstep/internal/replica/apply/logindex"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/failpoint"
@@ -28,8 +29,7 @@ type feeder struct {
 	linger   groupLinger
 	promises groupPromises
 
-	index *logindex.Index // locates each partition's batches in the entries up to cursor, for lanes that are behind
-	reads *backlog.Reads
+	sources catchup.Sources // for lanes that are behind
 
 	// leaderApplied is the newest applied index that a leader reported. A lane needs it if the broker's log is longer
 	// than what this node has read.
@@ -61,8 +61,8 @@ type leaderReport struct{ n, index uint64 }
 
 func newFeeder(a *Applier, id uint32, log Log) *feeder {
 	f := &feeder{a: a, id: id, log: log, checkpoints: checkpointer{requested: make(chan struct{}, 1), spacing: a.cfg.CheckpointSpacing, deleting: make(map[uint64]uint64)},
-		lanes: make(map[fsm.TP]laneInput), index: logindex.New(a.cfg.DataDir), reads: backlog.NewReads(a.brokerUp),
-		spool: spooler{reads: backlog.NewReads(a.brokerUp)}}
+		lanes: make(map[fsm.TP]laneInput)}
+	f.sources = catchup.Sources{Log: log, Index: logindex.New(a.cfg.DataDir), LogReads: backlog.NewReads(a.brokerUp), SpoolReads: backlog.NewReads(a.brokerUp)}
 	f.renewReader()
 	return f
 }
@@ -162,7 +162,7 @@ func (f *feeder) stopLanes() {
 	for _, l := range f.lanes {
 		l.cancel(ErrClosed)
 	}
-	f.index.Reset(math.MaxUint64)
+	f.sources.Index.Reset(math.MaxUint64)
 }
 
 // dispatchEntry applies the entry at index and hands its items to the lanes. Only this method
@@ -184,7 +184,7 @@ func (f *feeder) dispatchEntry(index uint64) error {
 			return err
 		}
 		f.dispatch(applied, len(data))
-		f.index.Add(data, applied)
+		f.sources.Index.Add(data, applied)
 	}
 	f.setCursor(index)
 	f.unlock()
@@ -211,7 +211,7 @@ func (f *feeder) unlock() {
 	due, closed := f.afterUnlock.callbacks, f.afterUnlock.closedPartitions
 	f.afterUnlock.callbacks, f.afterUnlock.closedPartitions = nil, nil
 	for _, tp := range closed {
-		f.index.Remove(tp)
+		f.sources.Index.Remove(tp)
 	}
 	f.mu.Unlock()
 	for _, fn := range due {
@@ -229,8 +229,8 @@ func (f *feeder) unlock() {
 
 // boundIndex trims the index along with the Raft log, and moves it to a file when it exceeds its memory limit.
 func (f *feeder) boundIndex() {
-	f.index.Trim(f.log.First())
-	if err := f.index.Spill(); err != nil {
+	f.sources.Index.Trim(f.log.First())
+	if err := f.sources.Index.Spill(); err != nil {
 		f.a.log.Error("cannot write the index of the raft log, which stays in memory: check the disk of data_dir", "group", f.id, "error", err)
 	}
 }

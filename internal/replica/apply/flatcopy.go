@@ -21,15 +21,12 @@ import (
 // noteFlatEnd updates notes.Flat before an item is sent.
 func (p *pipe) noteFlatEnd(it *backlog.Item) error {
 	l := p.l
-	flatEnd := l.copying.flatEnd.Load()
+	flatEnd := l.copied.flatEnd.Load()
 	if !it.ByCopyProducer() && it.Base >= flatEnd {
 		return nil // clients' batches take no lock
 	}
 
-	l.mu.Lock()
-	end := it.FlatEndAfter(flatEnd, l.copying.target)
-	l.mu.Unlock()
-	return l.setFlatEnd(end)
+	return l.setFlatEnd(it.FlatEndAfter(flatEnd, l.view().progress.target))
 }
 
 func (r repairLane) SetFlatEnd(end int64) error { return r.l.setFlatEnd(end) }
@@ -42,7 +39,7 @@ func (l *lane) setFlatEnd(end int64) error {
 	if err := l.a.notes.Flat.PutTogether(l.tp, uint64(end)); err != nil {
 		return fmt.Errorf("store where a flat copy ends (check the disk of data_dir): %w", err)
 	}
-	l.copying.flatEnd.Store(end)
+	l.copied.flatEnd.Store(end)
 	return nil
 }
 
@@ -58,7 +55,7 @@ func (l *lane) lastOfFlatPart(end int64) kafkawire.Batch {
 
 func (r repairLane) Unhashed() int64 { return r.l.adopted.unhashed }
 
-func (r repairLane) FlatEnd() int64 { return r.l.copying.flatEnd.Load() }
+func (r repairLane) FlatEnd() int64 { return r.l.copied.flatEnd.Load() }
 
 func (r repairLane) HadTransactions() (had bool) {
 	r.read(func(p *fsm.Partition) { had = p.HadTransactions() })

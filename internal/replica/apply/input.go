@@ -2,11 +2,11 @@ package apply
 
 import (
 	"cmp"
-	"time"
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/replica/apply/backlog"
+	"lockstep/internal/replica/apply/catchup"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/watch"
 )
@@ -24,21 +24,19 @@ func (l laneInput) push(it backlog.Item, entryBytes int) {
 		l.history.transactions = true
 	}
 	l.history.work.Committed += workOf(&it.Item)
-	if !l.source.following || l.shown.state.inactive() || l.history.truncations.Removed(&it) {
+	if l.cursor.source != fromFeeder || l.shown.state.inactive() || l.history.truncations.Removed(&it) {
 		return
 	}
-	if it.Index != l.source.entry && !l.hasRoomFor(&it) {
+	if it.Index != l.cursor.entry && !l.hasRoomFor(&it) {
 		l.fallBehind(&it)
 		return
 	}
 
-	l.source.entry = it.Index
+	l.cursor.entry = it.Index
 	it.HoldIn(entryBytes, l.serves() && l.queue.MayShare(entryBytes, l.a.cfg.GroupBytes))
-	now := time.Now()
-	if certain {
-		l.clients.promises.Add(&it, now)
+	if f := l.following(); f != nil {
+		f.add(&it, certain)
 	}
-	l.keepInTail(&it, now)
 	l.enqueue(it)
 	if served := l.takeServed(); len(served) > 0 {
 		l.f.afterUnlock.callbacks = append(l.f.afterUnlock.callbacks, func() { served.notify(nil) })
@@ -62,11 +60,9 @@ func (l laneInput) hasRoomFor(it *backlog.Item) bool {
 
 // fallBehind detaches the lane from the feeder. A catch-up will read the Raft log from next on. l.mu is held.
 func (l laneInput) fallBehind(next *backlog.Item) {
-	before := readPosition{index: next.Index - 1, offset: next.Base}
-	l.source.following = false
-	l.source.resume = &resume{from: &fsm.Group{Index: before.index}, read: &before, pos: before.offset}
+	l.cursor.catchUpFrom(catchup.Before(next))
 	l.progress.oldest = cmp.Or(l.progress.oldest, next.Index)
-	l.hurry()
+	l.hurry(&l.laneState)
 	watch.Signal(l.requests.wake)
 }
 
@@ -83,12 +79,12 @@ func (l laneInput) truncate(c backlog.Truncation) (gone waiters, why *Truncation
 	if l.shown.state.inactive() {
 		return nil, why
 	}
-	if l.progress.acked > offset && l.quarantine.pending == "" {
-		l.quarantine.pending = repair.CauseDivergent.Reasonf("the broker holds the batch at offset %d, which was truncated from the log because every broker refused it", offset)
+	if l.progress.acked > offset && l.requests.quarantine == "" {
+		l.requests.quarantine = repair.CauseDivergent.Reasonf("the broker holds the batch at offset %d, which was truncated from the log because every broker refused it", offset)
 		l.a.bump()
 	}
 	l.queue.Drop(offset)
-	if l.copying.target > offset { // the copy's target was truncated, so no peer has it
+	if l.progress.target > offset { // the copy's target was truncated, so no peer has it
 		l.requests.restart = true
 	}
 	l.requests.truncate(offset)
@@ -99,23 +95,22 @@ func (l laneInput) truncate(c backlog.Truncation) (gone waiters, why *Truncation
 		l.refusal.current, l.requests.restart = nil, true // the lane dropped what followed the refused batch
 	}
 	l.requests.interrupt(errReconnect)
-	return l.clients.waiters.take(func(w *waiter) bool { return w.truncatedBy(c) }), why
+	return l.waiters.take(func(w *waiter) bool { return w.truncatedBy(c) }), why
 }
 
 // raiseLogStart notes a committed log start.
 func (l laneInput) raiseLogStart(offset int64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if offset > l.start.want {
-		inDoubt := l.start.inDoubt()
-		if l.start.want = offset; inDoubt {
-			l.a.bump()
-		}
-		if l.progress.acked < offset {
-			l.hurry()
-		}
-		watch.Signal(l.requests.wake)
+	raised, wasInDoubt := l.start.raise(offset)
+	if !raised {
+		return
 	}
+	if wasInDoubt {
+		l.a.bump()
+	}
+	if s := l.view(); s.progress.acked < offset {
+		l.hurry(s)
+	}
+	watch.Signal(l.requests.wake)
 }
 
 // installState notes the partition's state in a leader's snapshot that replaced entries. If the
@@ -138,5 +133,5 @@ func (l laneInput) skip(index uint64) waiters {
 	defer l.mu.Unlock()
 	l.history.skipped = max(l.history.skipped, index)
 	l.forgetAhead()
-	return l.clients.waiters.take(func(w *waiter) bool { return w.skippedBy(index) })
+	return l.waiters.take(func(w *waiter) bool { return w.skippedBy(index) })
 }

@@ -8,11 +8,11 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
+	"lockstep/internal/replica/apply/catchup"
 	"lockstep/internal/replica/apply/loading"
 	"lockstep/internal/replica/apply/topics"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/watch"
-	"lockstep/kafkawire"
 )
 
 // Session is one connection to the local broker for appends. The broker executes the appends of
@@ -45,8 +45,7 @@ type Broker interface {
 // Fetcher reads other nodes' brokers, and compares the local one with them. repair.Fetcher describes the methods.
 type Fetcher interface {
 	loading.Fetcher
-	Fill(ctx context.Context, p repair.CopyTarget, from int64, last kafkawire.Batch, want *fsm.Partition, push func(base int64, b kafkawire.Batch) error) error
-	BeginReplay(p repair.CopyTarget, from int64, want *fsm.Partition) *repair.Replay
+	catchup.Peers
 
 	ForgetLogStart(tp fsm.TP)
 	StartsAboveZero(tp fsm.TP) bool

@@ -2,6 +2,7 @@ package apply
 
 import (
 	"maps"
+	"math"
 	"slices"
 
 	"lockstep/fsm"
@@ -13,27 +14,30 @@ import (
 
 // mustKeep returns the first such batch, when a quarantine begins.
 func (l *lane) mustKeep() store.Kept {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+	s := l.view()
 	first := l.f.cache.checkpointIndex.Load() + 1
-	switch saved := l.refusal.saved; {
+	switch saved := s.refusal.saved; {
 	case saved != nil && saved.Details != nil && saved.Details.Certain:
 		return store.Kept{Index: max(saved.Index, first), Offset: saved.Offset}
-	case l.clients.promises.End > l.progress.maxAcked:
-		return store.Kept{Index: max(l.progress.oldest, first), Offset: l.progress.maxAcked}
+	case s.progress.promised > s.progress.maxAcked:
+		return store.Kept{Index: max(s.progress.oldest, first), Offset: s.progress.maxAcked}
 	}
 	return store.Kept{}
 }
 
-// keep holds back the checkpoint until releaseKept lets it go. l.mu is held.
-func (l *lane) keep(k store.Kept) {
-	l.quarantine.keeps = k
-	if k.Index == 0 {
+// keepsEntry reports whether the quarantine holds back a checkpoint at index.
+func (q *quarantine) keepsEntry(index uint64) bool {
+	return q.keeps.Index > 0 && q.keeps.Index <= index && !q.released.Load()
+}
+
+// noteKept tells releaseKept of a quarantine that has begun.
+func (l *lane) noteKept(q *quarantine) {
+	if q.keeps.Index == 0 {
 		return
 	}
 	l.f.promises.keeping.Store(true)
 	l.a.log.Warn("keeping acknowledged records of a quarantined partition in the raft log, until another broker has them on disk",
-		"topic", l.name, "partition", l.tp.Partition, "group", l.f.id, "offset", k.Offset)
+		"topic", l.name, "partition", l.tp.Partition, "group", l.f.id, "offset", q.keeps.Offset)
 }
 
 // releaseKept lets the checkpoint pass the kept batches that need no keeping any more. Only the flusher calls it.
@@ -46,21 +50,15 @@ func (f *feeder) releaseKept() {
 	f.mu.Unlock()
 
 	for _, l := range lanes {
-		l.mu.Lock()
-		kept, upTo := l.quarantine.keeps, l.quarantine.index
-		l.mu.Unlock()
-		if kept.Index == 0 {
+		q := l.view().quarantine()
+		if q == nil || !q.keepsEntry(math.MaxUint64) {
 			continue
 		}
-
-		isOver := l.needsNoKeeping(kept, max(kept.Index, upTo))
-		l.mu.Lock()
-		if isOver && l.quarantine.keeps == kept && l.quarantine.index == upTo {
-			l.quarantine.keeps = store.Kept{}
+		if l.needsNoKeeping(q.keeps, max(q.keeps.Index, q.index)) {
+			q.released.Store(true)
 		} else {
 			f.promises.keeping.Store(true)
 		}
-		l.mu.Unlock()
 	}
 }
 

@@ -57,8 +57,6 @@ func (p *pipe) dropKeyless(i int) bool {
 		freed.Bytes, freed.Batches = freed.Bytes-n.Bytes, freed.Batches-n.Batches
 	}
 	p.pending = slices.Concat(p.pending[:i], parts, p.pending[i+1:])
-	p.l.mu.Lock()
-	defer p.l.mu.Unlock()
-	p.l.queue.Release(freed)
+	p.advance(0, freed)
 	return true
 }

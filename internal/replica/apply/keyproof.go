@@ -3,7 +3,11 @@ package apply
 import (
 	"context"
 	"errors"
+	"sync"
+	"sync/atomic"
 
+	"lockstep/fsm"
+	"lockstep/internal/replica/apply/store"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/watch"
 )
@@ -12,72 +16,88 @@ import (
 // copy would bring a deleted key back. A copy with gaps is therefore not served until the last value of each key has been compared
 // with a peer's.
 
-// keyComparison is the state of a lane's comparison of keys with a peer. The lane's mu guards it.
-type keyComparison struct {
-	due     bool   // persisted in notes.UncomparedKeys
-	gaps    uint64 // counts the gaps; a comparison is void if it began before the newest gap
-	running bool
+// uncomparedKeys says whether a replica's keys must be compared with a peer's. Any goroutine may call its methods.
+type uncomparedKeys struct {
+	tp     fsm.TP
+	stored *store.Table[fsm.TP, struct{}]
+	turn   chan struct{} // held by a comparison, because that of the previous connection may still be ending; capacity 1
+
+	changing sync.Mutex    // held while due and stored change together
+	due      atomic.Bool   // set before it is stored
+	gaps     atomic.Uint64 // counts the gaps; a comparison is void if it began before the newest gap
 }
+
+func (k *uncomparedKeys) load(stored *store.Table[fsm.TP, struct{}], tp fsm.TP) {
+	k.tp = tp
+	k.stored = stored
+	k.turn = make(chan struct{}, 1)
+	k.due.Store(stored.Has(tp))
+}
+
+func (k *uncomparedKeys) isDue() bool { return k.due.Load() }
+
+func (k *uncomparedKeys) noteGap() error {
+	k.changing.Lock()
+	defer k.changing.Unlock()
+	k.due.Store(true)
+	k.gaps.Add(1)
+	if k.stored.Has(k.tp) {
+		return nil
+	}
+	return k.stored.Put(k.tp, struct{}{})
+}
+
+// matched ends the need for a comparison, unless there were more gaps than it has seen.
+func (k *uncomparedKeys) matched(gaps uint64) error {
+	k.changing.Lock()
+	defer k.changing.Unlock()
+	if k.gaps.Load() != gaps {
+		return nil
+	}
+	k.due.Store(false)
+	return k.stored.Delete(k.tp)
+}
+
+// forget cancels the comparison, because the broker has other files now.
+func (k *uncomparedKeys) forget() error { return k.matched(k.gaps.Load()) }
 
 // noteGap schedules the comparison. It is called before copied batches after an offset gap are appended.
 func (l *lane) noteGap() error {
-	l.a.keysMu.Lock()
-	defer l.a.keysMu.Unlock()
-	l.mu.Lock()
-	l.copying.keys.due = true
-	l.copying.keys.gaps++
-	watch.Signal(l.requests.wake)
-	l.mu.Unlock()
-	if l.a.notes.UncomparedKeys.Has(l.tp) {
-		return nil
+	defer watch.Signal(l.requests.wake)
+	return l.copied.keys.noteGap()
+}
+
+// compareKeys is the step of fill that compares the keys of a complete copy, until they have matched.
+func (conn *connection) compareKeys(ctx context.Context) error {
+	l := conn.p.l
+	for l.copied.keys.isDue() {
+		gaps := l.copied.keys.gaps.Load() // before appendDuring looks at the target, which is raised before a gap is noted
+		const why = "the copy has offset gaps, so its keys are compared with another broker's"
+		if err := conn.appendDuring(ctx, why, func(ctx context.Context) { l.proveKeys(ctx, gaps) }); err != nil {
+			return err
+		}
 	}
-	return l.a.notes.UncomparedKeys.Put(l.tp, struct{}{})
+	return nil
 }
 
-// forgetGaps cancels the comparison, because the broker has other files now.
-func (l *lane) forgetGaps() error {
-	l.a.keysMu.Lock()
-	defer l.a.keysMu.Unlock()
-
-	l.mu.Lock()
-	l.copying.keys.due = false
-	l.mu.Unlock()
-	return l.a.notes.UncomparedKeys.Delete(l.tp)
-}
-
-// startKeyComparison compares the keys in the background, if a comparison is due and the copy is complete. Appends continue
-// meanwhile. ctx ends with the lane's connection attempt.
-func startKeyComparison(ctx context.Context, l *lane) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	k := &l.copying.keys
-	if !k.due || k.running || l.progress.acked < l.copying.target || l.copying.load != nil {
+func (l *lane) proveKeys(ctx context.Context, gaps uint64) {
+	keys := &l.copied.keys
+	select {
+	case keys.turn <- struct{}{}:
+		defer func() { <-keys.turn }()
+	case <-ctx.Done():
 		return
 	}
-	k.running = true
-	gaps := k.gaps
-	l.a.wg.Go(func() {
-		err := l.a.fetcher.ProveKeys(ctx, repairLane{l})
-		if wrong, is := errors.AsType[*repair.QuarantineError](err); is && ctx.Err() == nil {
-			l.startQuarantine(wrong.Reason)
-		}
-		if err := l.endKeyComparison(gaps, err == nil && ctx.Err() == nil); err != nil {
+
+	err := l.a.fetcher.ProveKeys(ctx, repairLane{l})
+	wrong, differs := errors.AsType[*repair.QuarantineError](err)
+	switch {
+	case ctx.Err() != nil:
+	case differs:
+		l.startQuarantine(wrong.Reason)
+	case err == nil:
+		if err := keys.matched(gaps); err != nil {
 			l.a.cancel(err) // a node that cannot write its disk must stop
 		}
-	})
-}
-
-func (l *lane) endKeyComparison(gaps uint64, matched bool) error {
-	l.a.keysMu.Lock()
-	defer l.a.keysMu.Unlock()
-	l.mu.Lock()
-	k := &l.copying.keys
-	matched = matched && k.gaps == gaps
-	k.running, k.due = false, k.due && !matched
-	watch.Signal(l.requests.wake)
-	l.mu.Unlock()
-	if !matched {
-		return nil
 	}
-	return l.a.notes.UncomparedKeys.Delete(l.tp)
 }

@@ -11,6 +11,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/replica/apply/backlog"
+	"lockstep/internal/replica/apply/catchup"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/testkit/wiretest"
 	"lockstep/kafkawire"
@@ -54,16 +55,16 @@ func TestQueueCountsBatchesUntilTheyAreReleased(t *testing.T) {
 }
 
 func TestOnlyTheNewestCatchUpCounts(t *testing.T) {
-	s := batchSource{following: true}
-	s.resume = &resume{from: fsm.NewGroup(1)}
+	s := batchCursor{source: fromFeeder}
+	s.catchUpFrom(new(catchup.Position))
 	ctx, cancel, from, gen := s.begin(t.Context())
 	defer cancel()
 	if from == nil || s.resume != nil || gen != s.gen || ctx.Err() != nil {
 		t.Errorf("catch-up %d from %v, resume %v", gen, from, s.resume)
 	}
 	s.stop()
-	if ctx.Err() == nil || s.gen == gen || s.following {
-		t.Errorf("after the stop: context %v, newest catch-up %d, following %t", ctx.Err(), s.gen, s.following)
+	if ctx.Err() == nil || s.gen == gen || s.source != noSource {
+		t.Errorf("after the stop: context %v, newest catch-up %d, source %d", ctx.Err(), s.gen, s.source)
 	}
 }
 
@@ -94,18 +95,20 @@ func TestRequestsInterruptAnAttemptOrThePauseAfterIt(t *testing.T) {
 }
 
 func TestProgressAfterATruncation(t *testing.T) {
-	p := laneProgress{compared: true}
+	s := laneState{phase: filling{}}
+	p := &s.progress
 	p.ack(9)
 	p.queue(&backlog.Item{Index: 4, Item: partlog.Item{Header: partlog.Header{Base: 9, Count: 3}}})
 	p.queue(&backlog.Item{Index: 5, Item: partlog.Item{Header: partlog.Header{Base: 12, Count: 1}}})
-	if p.maxQueued != 13 || p.blocks(3) || !p.blocks(4) {
+	if p.maxQueued != 13 || s.blocks(3) || !s.blocks(4) {
 		t.Errorf("%+v", p)
 	}
 	p.truncate(6)
 	if p.required != 6 || p.maxAcked != 6 || p.maxQueued != 6 || p.acked != 9 {
 		t.Errorf("after the truncation: %+v", p)
 	}
-	if p.compared = false; !p.blocks(1) {
+	s.phase = detached{}
+	if !s.blocks(1) {
 		t.Error("what the broker has is unknown, and blocks nothing")
 	}
 }
@@ -158,7 +161,7 @@ func TestWaitersAreAnsweredOnce(t *testing.T) {
 }
 
 func TestLogStartIsDueOnceTheBrokerHasTheRecords(t *testing.T) {
-	s := logStart{want: 5}
+	s := logStart{startOffsets: startOffsets{want: 5}}
 	if _, due := s.due(4); due {
 		t.Error("the broker lacks records below it")
 	}

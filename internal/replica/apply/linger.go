@@ -52,38 +52,48 @@ func (f *feeder) mayLinger() bool { return f.linger.allowed.Load() || f.promises
 // NoteFollowerRead says that a consumer reads a partition from this node, which does not lead it.
 func (a *Applier) NoteFollowerRead(tp fsm.TP) {
 	if l := a.lane(tp); l != nil {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		l.requests.readUntil = time.Now().Add(followerReadFor)
-		l.hurry()
+		l.owed(time.Now().Add(followerReadFor))
+		l.hurry(l.view())
 	}
 }
 
-// hurry sends the lingering batches now, if the lane has one. l.mu is held.
-func (l *lane) hurry() {
-	if l.progress.acked < l.progress.lingerEnd {
+// hurry sends the lingering batches now, if the lane has one.
+func (l *lane) hurry(s *laneState) {
+	if s.progress.acked < s.progress.lingerEnd {
 		l.f.linger.hurry()
 	}
 }
 
-// unawaited reports whether nobody waits for the lane's batches below an offset. l.mu is held.
-func (l *lane) unawaited(end int64, now time.Time) bool {
-	return (l.f.linger.allowed.Load() || l.f.promises.allowed.Load() && end <= l.clients.promises.End) && len(l.clients.waiters) == 0 && now.After(l.requests.readUntil) &&
-		l.serves() && l.source.following && l.queue.Load.Batches <= maxLaneLingering &&
-		l.progress.acked >= max(l.progress.required, l.start.want)
+// unawaited reports whether nobody waits for the lane's batches below an offset.
+func (l *lane) unawaited(s *laneState, end int64, now time.Time) bool {
+	promised := l.f.promises.allowed.Load() && end <= s.progress.promised
+	if !promised && !l.f.linger.allowed.Load() {
+		return false
+	}
+	if len(s.waiters) > 0 || !now.After(s.requests.readUntil) {
+		return false
+	}
+	keepsUp := s.cursor.source == fromFeeder && s.queue.Load.Batches <= maxLaneLingering
+	return keepsUp && s.serves() && s.progress.acked >= max(s.progress.required, l.start.get().want)
 }
 
 // mayLinger reports whether a batch that is about to be sent may linger. A batch may not linger if the next batch could not be
 // pipelined behind it. A transactional batch never lingers, because it cannot share a request with another transaction, and its
 // marker follows soon.
 func (p *pipe) mayLinger(conn *connection, it *backlog.Item, now time.Time) bool {
-	l, since := p.l, p.l.a.fencedSince(now)
-	if !l.f.mayLinger() || it.Kind == partlog.Transactional || !conn.success || !conn.sess.Fences() || !p.last.Fences(it, since) || !it.IsFenced(since) {
+	l := p.l
+	if !l.f.mayLinger() || it.Kind == partlog.Transactional {
 		return false
 	}
+	since := l.a.fencedSince(now)
+	pipelines := conn.success && conn.sess.Fences() && p.last.Fences(it, since) && it.IsFenced(since)
+	if !pipelines {
+		return false
+	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.unawaited(it.End(), now) {
+	if !l.unawaited(&l.laneState, it.End(), now) {
 		return false
 	}
 	l.progress.lingerEnd = it.End()
@@ -95,16 +105,8 @@ func (p *pipe) mayLinger(conn *connection, it *backlog.Item, now time.Time) bool
 
 // checkLinger sends a lingering batch now if a waiter arrived between mayLinger and the append.
 func (p *pipe) checkLinger(conn *connection, now time.Time) {
-	p.l.mu.Lock()
-	defer p.l.mu.Unlock()
-	if !p.l.unawaited(p.l.progress.lingerEnd, now) {
+	s := p.l.view()
+	if !p.l.unawaited(s, s.progress.lingerEnd, now) {
 		conn.sess.Hurry()
 	}
-}
-
-// endLinger flushes the lane's lingering batches, because the next item must wait for their responses.
-func (p *pipe) endLinger() {
-	p.l.mu.Lock()
-	defer p.l.mu.Unlock()
-	p.l.hurry()
 }

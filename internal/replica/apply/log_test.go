@@ -187,12 +187,12 @@ func TestSameLengthOtherBytes(t *testing.T) {
 	stored[7] = byte(it.Base)
 	p := &pipe{l: w.applier.lane(tpA), last: it.WithoutBytes()}
 	at := &connection{p: p, end: it.End(), last: stored}
-	if err := at.compareStart(); err != nil || !at.agreed {
-		t.Fatalf("the batch it wrote: agreed %t, %v", at.agreed, err)
+	if agreed, err := at.compareStart(); err != nil || !agreed {
+		t.Fatalf("the batch it wrote: agreed %t, %v", agreed, err)
 	}
 	stored[20] ^= 1 // the checksum
 	var d *repair.QuarantineError
-	if err := (&connection{p: p, end: it.End(), last: stored}).compareStart(); !errors.As(err, &d) {
+	if _, err := (&connection{p: p, end: it.End(), last: stored}).compareStart(); !errors.As(err, &d) {
 		t.Fatalf("another batch: %v", err)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"lockstep/internal/replica/apply/backlog"
 )
 
-// logHistory records a partition's truncations, skipped Raft entries, work and use of transactions. Guarded by lane.mu.
+// logHistory records a partition's truncations, skipped Raft entries, work and use of transactions.
 type logHistory struct {
 	truncations  backlog.Truncations
 	skipped      uint64 // a leader's snapshot replaced the entries up to it; 0: none

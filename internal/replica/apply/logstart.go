@@ -3,7 +3,9 @@ package apply
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
+	"sync"
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
@@ -11,12 +13,10 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// logStart is a partition's log start offset, as committed in Raft and on the broker. Guarded by lane.mu.
-type logStart struct {
-	want    int64   // as committed
-	have    int64   // the broker's log start was raised to at least this offset; 0: unknown on this connection
-	waiters waiters // wait until have reaches their offset
-	refused bool    // the broker refused the last DeleteRecords
+// startOffsets is a partition's log start offset, as committed in Raft and on the broker.
+type startOffsets struct {
+	want int64 // as committed
+	have int64 // the broker's log start was raised to at least this offset; 0: unknown on this connection
 
 	// ahead is where the broker's log was seen to start, if that is above want. Either this node has not yet read the Raft entry
 	// that raised it, or the broker has deleted records by itself.
@@ -28,37 +28,104 @@ type logStart struct {
 }
 
 // due returns the offset for a DeleteRecords request, if the broker needs one and has the records below it.
-func (s *logStart) due(acked int64) (to int64, due bool) {
+func (s startOffsets) due(acked int64) (to int64, due bool) {
 	return s.want, s.want > s.have && acked >= s.want
+}
+
+// inDoubt reports whether the broker may be missing records that consumers expect to find.
+func (s startOffsets) inDoubt() bool { return s.atConnect && s.ahead > s.want }
+
+// logStart has a lane's startOffsets, and who waits for them. Any goroutine may call its methods.
+type logStart struct {
+	mu sync.Mutex
+	startOffsets
+	waiters waiters // wait until have reaches their offset
+	refusal error   // for new waiters; nil unless the lane is quarantined or has ended
+}
+
+func (s *logStart) get() startOffsets {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.startOffsets
+}
+
+// raise notes a committed log start offset.
+func (s *logStart) raise(offset int64) (raised, wasInDoubt bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	raised = offset > s.want
+	wasInDoubt = s.inDoubt()
+	s.want = max(s.want, offset)
+	return raised, wasInDoubt
 }
 
 // reached notes the broker's log start. It removes and returns the waiters for it.
 func (s *logStart) reached(start int64) waiters {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	s.have = start
 	return s.waiters.reached(start)
 }
 
-// inDoubt reports whether the broker may be missing records that consumers expect to find.
-func (s *logStart) inDoubt() bool { return s.atConnect && s.ahead > s.want }
+// forget makes the broker's log start unknown.
+func (s *logStart) forget() { s.reached(0).notify(nil) }
 
-// noteBrokerStart notes where the broker's log starts.
-func (l *lane) noteBrokerStart(start int64, connecting bool) {
-	now := l.f.now()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	s := &l.start
-	if start < s.have { // the broker refused, or has forgotten it
-		s.have = start
-		watch.Signal(l.requests.wake)
-	}
+// observe notes where the broker's log was seen to start. lowered says that the broker has refused a deletion, or has forgotten it.
+func (s *logStart) observe(start int64, now repair.Moment, connecting bool) (lowered, doubtChanged bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	lowered = start < s.have
+	s.have = min(s.have, start)
 	if start <= s.want {
 		start = 0
 	}
+
 	before := s.inDoubt()
 	if s.ahead <= s.want || connecting { // otherwise keep the unresolved earlier observation
-		s.ahead, s.aheadAt, s.atConnect = start, now, connecting
+		s.ahead = start
+		s.aheadAt = now
+		s.atConnect = connecting
 	}
-	if s.inDoubt() != before {
+	return lowered, s.inDoubt() != before
+}
+
+// accept forgets that the broker's log starts ahead.
+func (s *logStart) accept() (wasInDoubt bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	wasInDoubt = s.inDoubt()
+	s.ahead = 0
+	return wasInDoubt
+}
+
+func (s *logStart) addWaiter(w waiter) (waits bool, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.refusal != nil || s.have >= w.end {
+		return false, s.refusal
+	}
+	s.waiters = append(s.waiters, w)
+	return true, nil
+}
+
+// refuseWaiters gives err to all new waiters, and returns the present ones.
+func (s *logStart) refuseWaiters(err error) waiters {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.refusal = err
+	return s.waiters.reached(math.MaxInt64)
+}
+
+// acceptWaiters ends refuseWaiters, since which there have been none.
+func (s *logStart) acceptWaiters() { s.refuseWaiters(nil) }
+
+// noteBrokerStart notes where the broker's log starts.
+func (l *lane) noteBrokerStart(start int64, connecting bool) {
+	lowered, doubtChanged := l.start.observe(start, l.f.now(), connecting)
+	if lowered {
+		watch.Signal(l.requests.wake)
+	}
+	if doubtChanged {
 		l.a.bump()
 	}
 }
@@ -76,11 +143,10 @@ func (ls LogStarts) StartsAhead() map[fsm.TP]int64 {
 	for _, f := range ls.a.feeders {
 		f.mu.Lock()
 		for tp, l := range f.lanes {
-			l.mu.Lock()
-			if s := &l.start; s.ahead > s.want && l.serves() && f.hasReadUpTo(s.aheadAt) {
+			s := l.start.get()
+			if s.ahead > s.want && l.view().serves() && f.hasReadUpTo(s.aheadAt) {
 				out[tp] = s.ahead
 			}
-			l.mu.Unlock()
 		}
 		f.mu.Unlock()
 	}
@@ -89,13 +155,8 @@ func (ls LogStarts) StartsAhead() map[fsm.TP]int64 {
 
 // AcceptStart lets a partition of StartsAhead be served as it is.
 func (ls LogStarts) AcceptStart(tp fsm.TP) {
-	if l := ls.a.lane(tp); l != nil {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		if l.start.inDoubt() {
-			ls.a.bump()
-		}
-		l.start.ahead = 0
+	if l := ls.a.lane(tp); l != nil && l.start.accept() {
+		ls.a.bump()
 	}
 }
 
@@ -105,10 +166,8 @@ func (ls LogStarts) QuarantineStart(tp fsm.TP, start int64, reason string) {
 	if l == nil {
 		return
 	}
-	l.mu.Lock()
-	still := l.start.ahead == start && start > l.start.want && l.serves()
-	l.mu.Unlock()
-	if still {
+	s := l.start.get()
+	if s.ahead == start && start > s.want && l.view().serves() {
 		l.startQuarantine(reason)
 	}
 }
@@ -116,9 +175,8 @@ func (ls LogStarts) QuarantineStart(tp fsm.TP, start int64, reason string) {
 // Emptied reports whether a topic's replicas are idle, and all their records are below the committed log start offsets.
 func (ls LogStarts) Emptied(topic uint64) bool {
 	return !slices.ContainsFunc(ls.a.lanesOf(topic), func(l *lane) bool {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		return !l.serves() || l.queue.Load.Batches > 0 || l.progress.acked > l.start.want
+		s := l.view()
+		return !s.idle() || s.progress.acked > l.start.get().want
 	})
 }
 
@@ -139,12 +197,14 @@ func (conn *connection) restoreLogStart(ctx context.Context, start, end int64) (
 // broker refuses, the lane goes on, because the proxy hides those records. The scrub triggers a retry.
 func (p *pipe) deleteRecords(ctx context.Context) error {
 	l := p.l
-	l.mu.Lock()
-	to, due := l.start.due(l.progress.acked)
-	if acked := l.progress.acked; acked < to && l.copying.err != "" && l.queue.Load.Batches == 0 {
-		to, due = acked, acked > l.start.have // the copy may wait for the space that these records take
+	s := l.view()
+	offsets := l.start.get()
+	acked := s.progress.acked
+	to, due := offsets.due(acked)
+	if acked < to && l.copied.whyStalled() != "" && s.queue.Load.Batches == 0 { // the copy may wait for the space that these records take
+		to = acked
+		due = acked > offsets.have
 	}
-	l.mu.Unlock()
 	if !due {
 		return nil
 	}
@@ -160,15 +220,13 @@ func (p *pipe) deleteRecords(ctx context.Context) error {
 			return err
 		}
 	}
-	l.mu.Lock()
-	started, first := l.start.reached(to), err != nil && !l.start.refused
-	l.start.refused = err != nil
-	l.mu.Unlock()
+	first := err != nil && !p.deletionRefused
+	p.deletionRefused = err != nil
 	if first {
 		l.a.log.Warn("the broker refuses to delete records: clients do not see them, but they stay on its disk",
 			"topic", l.name, "partition", l.tp.Partition, "error", err, "next", "run lockstep doctor on this node")
 	}
-	started.notify(nil)
+	l.start.reached(to).notify(nil)
 	return nil
 }
 
@@ -181,13 +239,7 @@ func (ls LogStarts) WhenStarted(tp fsm.TP, offset int64, fn func(error)) {
 		fn(ErrNotOpen)
 		return
 	}
-	l.mu.Lock()
-	err := l.inactiveError()
-	if err == nil && l.start.have < offset {
-		l.start.waiters = append(l.start.waiters, waiter{end: offset, fn: fn})
-		l.mu.Unlock()
-		return
+	if waits, err := l.start.addWaiter(waiter{end: offset, fn: fn}); !waits {
+		fn(err)
 	}
-	l.mu.Unlock()
-	fn(err)
 }

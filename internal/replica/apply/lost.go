@@ -74,7 +74,11 @@ func (conn *connection) checkLost(ctx context.Context) error {
 	if all := l.a.lost.all.Load(); all != c.of {
 		*c = lostCheck{of: all, ranges: all.Of(l.tp)}
 	}
-	acked := l.progress.acked // only this goroutine changes it
+	if len(c.ranges) == 0 {
+		return nil
+	}
+
+	acked := l.acked()
 	for _, lost := range c.ranges {
 		offset, found, err := l.firstRecord(ctx, max(lost.From, c.below), min(lost.To, acked))
 		if err != nil {
@@ -94,7 +98,7 @@ func (l *lane) firstRecord(ctx context.Context, from, to int64) (offset int64, f
 	if from >= to {
 		return 0, false, nil
 	}
-	return l.a.fetcher.FirstRecord(ctx, repairLane{l}, max(from, repairLane{l}.Standing().LogStart), to)
+	return l.a.fetcher.FirstRecord(ctx, repairLane{l}, max(from, l.start.get().want), to)
 }
 
 func (r repairLane) MayRewriteLost() (bool, error) {

@@ -43,7 +43,6 @@ func (l *lane) misses(due uint64, unwritten bool) bool {
 
 // startsEmpty reports whether the oldest batch that the lane waits for is the partition's first.
 func (l *lane) startsEmpty() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.progress.maxAcked == 0 && l.progress.prevBatch.End() == 0 && l.copying.target == 0
+	p := l.view().progress
+	return p.maxAcked == 0 && p.prevBatch.End() == 0 && p.target == 0
 }

@@ -263,7 +263,7 @@ func TestRefusalOutlivesASnapshot(t *testing.T) {
 	w.await("it copies", func() bool {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		return l.progress.compared && l.copying.target > r.Offset
+		return l.compared() && l.progress.target > r.Offset
 	})
 	if s := w.applier.BatchStatus(r.Batch(), 2); s != BatchMissing {
 		t.Errorf("asked for a vote while it copies it says %s", s)

@@ -1,20 +1,8 @@
 package apply
 
 import (
-	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/sys/watch"
 )
-
-// take removes all batches from the lane. They count as used memory until released.
-func (p *pipe) take() []backlog.Item {
-	l := p.l
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.requests.due() {
-		return nil
-	}
-	return l.queue.Take()
-}
 
 // oldest returns the Raft index of the oldest batch that the broker is missing, 0 if none. The lane's mu is held.
 func (p *pipe) oldest() uint64 {
@@ -23,20 +11,16 @@ func (p *pipe) oldest() uint64 {
 		return p.pending[0].Index
 	case len(l.queue.Waiting) > 0:
 		return l.queue.Waiting[0].Index
-	case l.source.resume != nil:
-		return l.source.resume.oldest()
-	case !l.source.following:
+	case l.cursor.resume != nil:
+		return l.cursor.resume.Oldest()
+	case l.cursor.source != fromFeeder:
 		return l.progress.oldest // a catch-up is running, and it may push older entries
 	}
 	return 0
 }
 
 // hasRequests reports whether the pipe must start over or drop truncated batches.
-func (p *pipe) hasRequests() bool {
-	p.l.mu.Lock()
-	defer p.l.mu.Unlock()
-	return p.l.requests.due()
-}
+func (p *pipe) hasRequests() bool { return p.l.view().requests.due() }
 
 // handleRequests performs a requested restart or truncation, and reports whether there was a request.
 func (p *pipe) handleRequests() bool {
@@ -60,17 +44,24 @@ func (p *pipe) handleRequests() bool {
 	return due
 }
 
-// startOver drops all batches. The next connection resumes at the newest checkpoint.
+// startOver drops all batches, so that the lane resumes at the newest checkpoint. The lane must not be filling or following.
 func (p *pipe) startOver() {
 	l := p.l
-	p.pending, p.last, p.restarting = nil, nil, true
+	p.forgetBatches()
+	p.restarting = true
 	l.f.checkpoints.invalidations.Add(1) // the broker may have lost applied batches
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.stopInput()
-	l.queue.Release(l.queue.Load)
+	l.dropAllBatches()
 	l.requests.clear()
-	l.progress.compared, l.copying.load = false, nil
-	l.progress.acked, l.copying.target, l.copying.err = 0, 0, ""
+	l.progress.acked = 0
+	l.progress.target = 0
 	l.progress.oldest = max(l.f.cache.checkpointIndex.Load(), 1)
+	l.copied.stalled.Store(nil)
+}
+
+func (p *pipe) forgetBatches() {
+	p.pending = nil
+	p.last = nil
 }

@@ -15,16 +15,19 @@ import (
 
 // A leader promises a certain batch to clients at its commit: the producer gets its acknowledgement, and consumers may read it from
 // the tail. Whatever reads the broker after that must first wait until the broker has the batch.
+//
+// A batch is promised only if all of this holds:
+//
+//   - It is certain (backlog.Item.IsCertain): the leader that proposed it has marked it, and no broker can refuse it.
+//   - This node leads the Raft group and is not stopping, both when the batch arrives and when it is promised (AllowPromises).
+//   - The lane is in the phase follow at both times, and takes its batches from the feeder.
+//   - The replica is whole (lane.isWhole).
+//   - Only certain batches lie between it and the end of the broker's log, within the limits of backlog.Promises.
+//
+// docs/internals/architecture.md says when a leader marks a batch.
 
 // ErrNotStored is returned when the broker is missing promised batches, and will not get them soon.
 var ErrNotStored = errors.New("the broker does not have the acknowledged records yet")
-
-// laneClients is what a lane keeps for producers and consumers. The lane's mu guards it.
-type laneClients struct {
-	waiters  waiters
-	promises backlog.Promises
-	tail     laneTail
-}
 
 // groupPromises is what a group's lanes share about promises. Any goroutine may use it.
 type groupPromises struct {
@@ -51,58 +54,71 @@ func (p Promises) AllowPromises(group uint32, allowed bool) {
 	}
 }
 
-// visible returns the offset below which producers are acknowledged, and consumers are served. l.mu is held.
-func (l *lane) visible() int64 { return max(l.progress.acked, l.clients.promises.End) }
+// add notes a batch that the feeder is about to queue. l.mu is held.
+func (f *following) add(it *backlog.Item, certain bool) {
+	now := time.Now()
+	if certain {
+		f.certain.Add(it, now)
+	}
+	f.keepInTail(it, now)
+}
 
 // promise advances the promised offset. l.mu is held.
-func (l *lane) promise() {
-	l.clients.promises.Stored(l.progress.acked)
-	if l.isWhole() && l.source.following && l.f.promises.allowed.Load() {
-		l.clients.promises.Advance(l.progress.acked)
+func (f *following) promise() {
+	l := f.l
+	f.certain.Stored(l.progress.acked)
+	if l.f.promises.allowed.Load() && l.cursor.source == fromFeeder && l.isWhole(&l.laneState) {
+		l.progress.promised = max(l.progress.promised, f.certain.Reach(l.progress.acked))
 	}
 }
 
-// isWhole reports whether the broker serves the partition, and has all that it ever had. l.mu is held.
-func (l *lane) isWhole() bool {
-	return l.serves() && l.progress.acked >= l.progress.required && !l.start.inDoubt()
-}
-
-// mayLackOrphans reports whether the broker may be missing a batch that an earlier lane has promised. l.mu is held.
+// mayLackOrphans reports whether the broker may be missing a batch that an earlier lane has promised. l.mu is held, so that the lane
+// has every batch up to the feeder's cursor.
 func (l *lane) mayLackOrphans() bool {
 	index := l.f.promises.orphaned.Load()
-	return index > 0 && (l.f.promises.cursor.Load() < index || l.progress.blocks(index))
+	return index > 0 && (l.f.promises.cursor.Load() < index || l.mayLack(index))
 }
 
-// owed returns the promised offset, and whether the broker has yet to reach it. pollUntil is when a Fetch stops waiting at the
-// broker. The batches must not linger until then.
-func (l *lane) owed(pollUntil time.Time) (end int64, pending bool) {
+// debt is how far a broker is behind the promises.
+type debt struct {
+	promised, acked int64
+	serves          bool
+	orphans         bool // see mayLackOrphans
+}
+
+func (d debt) pending() bool { return d.acked < d.promised || d.orphans }
+
+// owed returns the lane's debt, and hurries the batches that it consists of. pollUntil is when a Fetch stops waiting at the broker.
+// No batch lingers until then.
+func (l *lane) owed(pollUntil time.Time) debt {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if pollUntil.After(l.requests.readUntil) {
 		l.requests.readUntil = pollUntil
 	}
-	if pending = l.progress.acked < l.clients.promises.End || l.mayLackOrphans(); pending {
-		l.hurry()
+	d := debt{promised: l.progress.promised, acked: l.progress.acked, serves: l.serves(), orphans: l.mayLackOrphans()}
+	if d.pending() {
+		l.hurry(&l.laneState)
 	}
-	return l.clients.promises.End, pending
+	return d
 }
 
 // AwaitPromised waits until the broker has every batch of some partitions that was promised before the call. It returns the indexes
 // of the partitions for which it has not. poll is how long the caller will then wait at the broker for more.
 func (p Promises) AwaitPromised(ctx context.Context, partitions []fsm.TP, poll time.Duration) (failed []int) {
-	type debt struct {
+	type awaited struct {
 		index int
 		lane  *lane
 		end   int64
 	}
-	var debts []debt
+	var debts []awaited
 	pollUntil := time.Now().Add(poll)
 	for i, tp := range partitions {
 		l := p.a.lane(tp)
 		if l == nil {
 			failed = append(failed, i)
-		} else if end, pending := l.owed(pollUntil); pending {
-			debts = append(debts, debt{i, l, end})
+		} else if d := l.owed(pollUntil); d.pending() {
+			debts = append(debts, awaited{i, l, d.promised})
 		}
 	}
 
@@ -120,11 +136,10 @@ func (l *lane) awaitStored(ctx context.Context, end int64) error {
 	for {
 		_, laneChanged := l.a.changes.Changed()
 		_, ended := l.f.promises.ended.Changed()
-		l.mu.Lock()
-		done, hopeless := l.progress.acked >= end, !l.serves() || l.mayLackOrphans()
-		l.mu.Unlock()
+		d := l.owed(time.Time{})
+		done := d.acked >= end
 		switch {
-		case hopeless, !done && !l.f.promises.allowed.Load():
+		case !d.serves, d.orphans, !done && !l.f.promises.allowed.Load():
 			return ErrNotStored
 		case done:
 			return nil
@@ -163,8 +178,7 @@ func (p Promises) FlushPromised(ctx context.Context) bool {
 }
 
 func (l *lane) flushPromised() (owes, serves bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.hurry()
-	return l.progress.acked < l.clients.promises.End, l.serves()
+	s := l.view()
+	l.hurry(s)
+	return s.progress.acked < s.progress.promised, s.serves()
 }

@@ -14,6 +14,8 @@ import (
 var (
 	// errReconnect makes a lane reconnect, and so compare the broker's log again.
 	errReconnect = errors.New("reconnect")
+	// errTopicRecreated ends an attempt whose permit was revoked.
+	errTopicRecreated = fmt.Errorf("the topic is being created again on the broker: %w", errReconnect)
 	// errConnectionLost is a lost connection. The broker may come back without the batches that
 	// it had not flushed.
 	errConnectionLost = errors.New("connection to the broker lost")

@@ -14,7 +14,7 @@ import (
 	"lockstep/internal/replica/repair"
 )
 
-// laneRefusal tracks the committed batches that the broker rejected in a lane. Guarded by lane.mu.
+// laneRefusal tracks the committed batches that the broker rejected in a lane.
 type laneRefusal struct {
 	current *Refusal       // the batch that the broker refuses, nil if none
 	saved   *notes.Refusal // the newest batch that the broker refused and has not accepted since; nil: none
@@ -61,8 +61,8 @@ func (p *pipe) holdRefused(ref *appendError) {
 	it := p.pending[0]
 	certain := it.IsCertain()
 	l.mu.Lock()
-	certain = certain || it.Base < l.clients.promises.End // its bytes may have been damaged in memory since
-	if l.history.truncations.Removed(&it) {               // truncated before the response came
+	certain = certain || it.Base < l.progress.promised // its bytes may have been damaged in memory since
+	if l.history.truncations.Removed(&it) {            // truncated before the response came
 		l.mu.Unlock()
 		return
 	}
@@ -111,15 +111,14 @@ func (rb RefusedBatches) Refusals() []Refusal {
 	defer rb.a.mu.RUnlock()
 	var out []Refusal
 	for _, l := range rb.a.lanes {
-		l.mu.Lock()
-		r := l.refusal.current
+		s := l.view()
+		r := s.refusal.current
 		if r == nil {
-			r = batchReporter{l}.rememberedRefusal()
+			r = batchReporter{l, s}.rememberedRefusal()
 		}
 		if r != nil {
 			out = append(out, *r)
 		}
-		l.mu.Unlock()
 	}
 	return out
 }
@@ -131,9 +130,8 @@ func (rb RefusedBatches) QuarantineRefused(b Batch, reason string) bool {
 	if l == nil {
 		return false
 	}
-	l.mu.Lock()
-	refused := l.refusal.current != nil && b.matches(l.refusal.current)
-	l.mu.Unlock()
+	current := l.view().refusal.current
+	refused := current != nil && b.matches(current)
 	if refused {
 		l.startQuarantine(repair.CauseRefused.Reasonf("%s", reason))
 	}
@@ -142,25 +140,23 @@ func (rb RefusedBatches) QuarantineRefused(b Batch, reason string) bool {
 
 // forgetRefusal deletes the stored refusal if the broker's log, which ends at end, now has that batch. It does so before any
 // other goroutine learns that the broker has the batch.
-func (p *pipe) forgetRefusal(end int64) error {
-	l := p.l
-	if l.refusal.saved == nil || end <= l.refusal.saved.Offset { // only this goroutine changes it
-		return nil
+func (p *pipe) forgetRefusal(end int64) (accepted bool, err error) {
+	saved := p.l.view().refusal.saved
+	if saved == nil || end <= saved.Offset {
+		return false, nil
 	}
-	if err := l.a.notes.Refusals.Delete(l.tp); err != nil {
-		return err
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.refusal.saved = nil
-	return nil
+	return true, p.l.a.notes.Refusals.Delete(p.l.tp)
 }
 
 // mayBeTruncated reports whether the broker refused the batch before a restart, and this node has not yet read as far
 // as a leader has applied. The unread entries may truncate the batch, so the broker must not get it now.
 func (p *pipe) mayBeTruncated(it *backlog.Item) bool {
 	l := p.l
-	if !p.oldRefusal || l.refusal.saved == nil || it.Index != l.refusal.saved.Index || it.Base != l.refusal.saved.Offset {
+	if !p.oldRefusal {
+		return false
+	}
+	saved := l.view().refusal.saved
+	if saved == nil || it.Index != saved.Index || it.Base != saved.Offset {
 		return false
 	}
 	m := l.f.leaderApplied.Get()

@@ -312,7 +312,7 @@ func TestServes(t *testing.T) {
 		"to be ended": {StateReady, "why", nil, false},
 		"refused":     {StateReady, "", &Refusal{}, false},
 	} {
-		l := &lane{shown: laneStatus{state: c.state}, quarantine: laneQuarantine{pending: c.fault}, refusal: laneRefusal{current: c.r}}
+		l := &lane{laneState: laneState{shown: laneStatus{state: c.state}, requests: laneRequests{quarantine: c.fault}, refusal: laneRefusal{current: c.r}}}
 		l.progress.acked = 5
 		if l.serves() != c.want || l.ready(5) != c.want || l.ready(6) {
 			t.Errorf("%s: serves %t, ready %t", name, l.serves(), l.ready(5))

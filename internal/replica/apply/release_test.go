@@ -22,7 +22,7 @@ func (a *wired) Release(tp fsm.TP) error {
 	case !found:
 		return rebuild.ErrNotQuarantined
 	}
-	if err := l.waiveKeyProof(); err != nil {
+	if err := l.copied.keys.forget(); err != nil {
 		return err
 	}
 	a.log.Warn("an operator released a quarantined partition: only the end of its log is compared now, the rest by the next scrub",
@@ -31,10 +31,4 @@ func (a *wired) Release(tp fsm.TP) error {
 	return nil
 }
 
-// waiveKeyProof lets a quarantined copy be served without the comparison.
-func (l *lane) waiveKeyProof() error {
-	l.mu.Lock()
-	gaps := l.copying.keys.gaps
-	l.mu.Unlock()
-	return l.endKeyComparison(gaps, true)
-}
+func (l *lane) isQuarantined() bool { return l.view().quarantine() != nil }

@@ -7,6 +7,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/watch"
 )
 
 // repairLane implements repair.Replica for a lane. Any goroutine may call its methods.
@@ -16,7 +17,6 @@ func (r repairLane) TP() fsm.TP                    { return r.l.tp }
 func (r repairLane) Topic() string                 { return r.l.name }
 func (r repairLane) Compacted() bool               { return r.l.compacted.Load() }
 func (r repairLane) AsCommitted(raw []byte) []byte { return r.l.adopted.asCommitted(r.l.tp.Topic, raw) }
-func (r repairLane) ShowCopyError(reason string)   { r.l.setCopyError(reason) }
 func (r repairLane) NoteGap() error                { return r.l.noteGap() }
 func (r repairLane) NoteLogStart(start int64)      { r.l.noteBrokerStart(start, false) }
 func (r repairLane) Quarantine(reason string)      { r.l.startQuarantine(reason) }
@@ -42,17 +42,20 @@ func (r repairLane) UsesLogAppendTime() bool {
 	return r.l.a.topics.Setting(r.l.tp.Topic, kafkaconfig.TimestampType) == "LogAppendTime"
 }
 
+func (r repairLane) ShowCopyError(reason string) {
+	r.l.copied.stalled.Store(&reason)
+	watch.Signal(r.l.requests.wake)
+}
+
 func (r repairLane) ServedEnd() (end int64, serves bool) {
-	r.l.mu.Lock()
-	defer r.l.mu.Unlock()
-	return r.l.progress.acked, r.l.serves()
+	s := r.l.view()
+	return s.progress.acked, s.serves()
 }
 
 func (r repairLane) View() (v repair.View, acked int64, serves bool) {
-	l := r.l
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return repair.View{Since: l.shown.since, Truncations: len(l.history.truncations)}, l.progress.acked, l.serves() && l.progress.acked >= l.progress.required
+	s := r.l.view()
+	v = repair.View{Since: s.shown.since, Truncations: len(s.history.truncations)}
+	return v, s.progress.acked, s.serves() && s.progress.acked >= s.progress.required
 }
 
 func (r repairLane) Committed() *fsm.Partition {
@@ -76,36 +79,33 @@ func (r repairLane) ReadUpTo(m repair.Moment) bool {
 }
 
 func (r repairLane) WhyNotServing() string {
-	l := r.l
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	switch l.shown.state {
+	s := r.l.view()
+	switch s.shown.state {
 	case StateQuarantined, StateRebuilding, StateRefused, StateCopying, StateClosed:
-		return fmt.Sprintf("%s %s", l.shown.state, l.shown.reason)
+		return fmt.Sprintf("%s %s", s.shown.state, s.shown.reason)
 	}
-	return l.quarantine.pending
+	return s.requests.quarantine
 }
 
 func (r repairLane) Reconnect(reason string) {
-	r.l.mu.Lock()
-	defer r.l.mu.Unlock()
-	r.l.requests.interrupt(fmt.Errorf("%s: %w", reason, errReconnect))
+	l := r.l
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.requests.interrupt(fmt.Errorf("%s: %w", reason, errReconnect))
 }
 
-func (r repairLane) Trust() *repair.ReplicaTrust { return r.l.copying.trust }
+func (r repairLane) Trust() *repair.ReplicaTrust { return r.l.copied.trust }
 func (r repairLane) ShowRebuilding()             { r.l.showRebuilding() }
 func (r repairLane) EndQuarantine()              { r.l.endQuarantine() }
 
 func (r repairLane) Standing() repair.Standing {
-	l := r.l
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	state := l.shown.state
-	s := repair.Standing{Serves: l.serves(), Copying: state == StateCopying, Refused: state == StateRefused, Quarantined: state.quarantined(),
-		Rebuilding: state == StateRebuilding, Closed: state == StateClosed, Fault: l.quarantine.pending,
-		Acknowledged: max(l.progress.maxAcked, l.clients.promises.End), LogStart: l.start.want}
-	if s.Quarantined {
-		s.Fault = l.shown.reason
+	s := r.l.view()
+	state := s.shown.state
+	standing := repair.Standing{Serves: s.serves(), Copying: state == StateCopying, Refused: state == StateRefused,
+		Quarantined: state.quarantined(), Rebuilding: state == StateRebuilding, Closed: state == StateClosed,
+		Fault: s.requests.quarantine, Acknowledged: s.progress.everVisible(), LogStart: r.l.start.get().want}
+	if standing.Quarantined {
+		standing.Fault = s.shown.reason
 	}
-	return s
+	return standing
 }

@@ -61,12 +61,10 @@ func (a *Applier) lanesOf(topic uint64) []*lane {
 
 // Idle reports whether a topic's replicas are served, and no batch is on its way to them.
 func (r Replicas) Idle(topic uint64) bool {
-	return !slices.ContainsFunc(r.a.lanesOf(topic), func(l *lane) bool {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		return !l.serves() || l.queue.Load.Batches > 0
-	})
+	return !slices.ContainsFunc(r.a.lanesOf(topic), func(l *lane) bool { return !l.view().idle() })
 }
+
+func (s *laneState) idle() bool { return s.serves() && s.queue.Load.Batches == 0 }
 
 // Transactions reports whether a partition's log has had transactions, and where the flat part of the local broker's copy ends.
 func (r Replicas) Transactions(tp fsm.TP) (had bool, flatEnd int64) {

@@ -7,11 +7,11 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// laneRequests holds requests to the goroutine of a lane, whose pipe sends the batches. The lane's mu guards
-// it, but not the channels.
+// laneRequests holds the requests of other goroutines to the lane's. The channels may be used without the lane's mu.
 type laneRequests struct {
 	restart       bool                    // start over at the newest checkpoint
 	truncateFrom  *int64                  // drop the pipe's batches from that offset on; nil: none
+	quarantine    string                  // the reason for a quarantine that has not begun yet
 	cancelAttempt context.CancelCauseFunc // ends the current connection attempt; nil during backoff
 	readUntil     time.Time               // until then consumers wait at the broker for the partition's batches
 	wake          chan struct{}           // the pipe has something to do; capacity 1
@@ -42,4 +42,13 @@ func (r *laneRequests) interrupt(cause error) {
 	} else {
 		watch.Signal(r.retryNow)
 	}
+}
+
+// restartAtCheckpoint makes the lane start over at the newest checkpoint.
+func (l *lane) restartAtCheckpoint(why error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.stopInput()
+	l.requests.restart = true
+	l.requests.interrupt(why)
 }

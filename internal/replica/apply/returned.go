@@ -2,10 +2,10 @@ package apply
 
 import (
 	"context"
+	"sync/atomic"
 
 	"lockstep/internal/replica/apply/notes"
 	"lockstep/internal/replica/repair"
-	"lockstep/internal/sys/watch"
 )
 
 // A replica returns when the broker gets earlier files back, for example from a remounted volume (topics/returned.go). Like any
@@ -14,9 +14,6 @@ import (
 //
 // The replica catches up before it is compared, for two reasons. Only the committed log end has a hash that covers every batch,
 // and a long comparison must not hold back the Raft group's checkpoint.
-
-// comparison is the state of a returned replica's comparison on one connection. The lane's mu guards it.
-type comparison struct{ begun, passed bool }
 
 // followBinding restarts the lane at the checkpoint if an earlier replica has been bound again, and restores the notes that were
 // kept about that replica. The lane holds a permit to append.
@@ -32,7 +29,7 @@ func (p *pipe) followBinding() error {
 	if err := l.setFlatEnd(int64(kept.FlatEnd)); err != nil {
 		return err
 	}
-	noteKeys := l.forgetGaps // the noted gaps belong to the replica that has just been replaced
+	noteKeys := l.copied.keys.forget // the noted gaps belong to the replica that has just been replaced
 	if kept.Unproved {
 		noteKeys = l.noteGap
 	}
@@ -51,9 +48,7 @@ func (conn *connection) checkReturn() error {
 
 	// Files may also return under the same topic id, as with ZooKeeper, or without an id. The only sign is then a log that is
 	// longer than what the lane has sent. The lane must restart, or its copy would wait forever for batches that the broker has.
-	l.mu.Lock()
-	grown := l.copying.target > 0 && conn.end > p.sentEnd
-	l.mu.Unlock()
+	grown := l.view().progress.target > 0 && conn.end > p.sentEnd
 
 	err := l.a.notes.EditReturn(l.tp, func(s *notes.Return) {
 		s.Uncompared = s.Uncompared || grown
@@ -73,56 +68,43 @@ func (conn *connection) checkReturn() error {
 		return &repair.QuarantineError{Reason: stored.Fault}
 	}
 
-	returned := (stored.Uncompared || stored.Suspect) && conn.end > 0
-	if returned { // the stored trust was earned by the files that have just been replaced
-		if err := l.copying.trust.MarkCopied(); err != nil {
-			return err
-		}
-	}
-
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.copying.comparison = nil
-	if returned {
-		l.copying.comparison = new(comparison)
+	conn.returned = (stored.Uncompared || stored.Suspect) && conn.end > 0
+	if conn.returned { // the stored trust was earned by the files that have just been replaced
+		return l.copied.trust.MarkCopied()
 	}
 	return nil
 }
 
-// advanceComparison begins the comparison in the background once nothing is left to copy, and stores that it has passed. ctx
-// ends with the lane's connection.
-func (l *lane) advanceComparison(ctx context.Context) error {
-	l.mu.Lock()
-	c := l.copying.comparison
-	passed := c != nil && c.passed
-	if c != nil && !c.begun && l.progress.acked >= l.copying.target {
-		c.begun = true
-		l.a.wg.Go(func() { l.compare(ctx, c) })
-	}
-	if passed {
-		l.copying.comparison = nil
-	}
-	l.mu.Unlock()
-
-	if !passed {
+// compareReturnedFiles is the step of fill that compares a returned replica, and stores that it has passed.
+func (conn *connection) compareReturnedFiles(ctx context.Context) error {
+	if !conn.returned {
 		return nil
 	}
-	l.a.log.Info("a replica that has returned matches the committed log", "topic", l.name, "partition", l.tp.Partition)
-	return l.a.notes.EditReturn(l.tp, func(s *notes.Return) { s.Uncompared, s.Suspect = false, false })
-}
 
-func (l *lane) compare(ctx context.Context, c *comparison) {
-	err := l.a.fetcher.CompareLog(ctx, l.a.scrubber, repairLane{l})
-	if ctx.Err() != nil {
-		return // the next connection may have other files
-	}
+	l := conn.p.l
+	const why = "the broker's earlier files have returned, and are being compared with the committed log"
+	var passed atomic.Bool
+	err := conn.appendDuring(ctx, why, func(ctx context.Context) {
+		err := l.a.fetcher.CompareLog(ctx, l.a.scrubber, repairLane{l})
+		switch {
+		case ctx.Err() != nil: // the next connection may have other files
+		case err != nil:
+			l.startQuarantine(err.Error())
+		default:
+			passed.Store(true)
+		}
+	})
 	if err != nil {
-		l.startQuarantine(err.Error())
-		return
+		return err
+	}
+	if !passed.Load() {
+		return errIncomplete
 	}
 
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	c.passed = true
-	watch.Signal(l.requests.wake)
+	conn.returned = false
+	l.a.log.Info("a replica that has returned matches the committed log", "topic", l.name, "partition", l.tp.Partition)
+	return l.a.notes.EditReturn(l.tp, func(s *notes.Return) {
+		s.Uncompared = false
+		s.Suspect = false
+	})
 }

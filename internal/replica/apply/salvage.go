@@ -17,26 +17,21 @@ type Salvage struct {
 const LastReplicaHint = "; no other node has a complete replica: " +
 	"bring back a node that has one, restore a broker's earlier files, or see lockstep accept-loss"
 
-// addSalvage adds the Salvage, if any, to the status of a quarantined or copying partition. l.mu is held.
-func (l *lane) addSalvage(p *PartitionStatus) *PartitionStatus {
-	if s := State(p.State); s != StateQuarantined && s != StateCopying {
-		return p
+// addSalvage adds the Salvage, if any, to the status of a quarantined or copying partition.
+func (l *lane) addSalvage(s *laneState, p *PartitionStatus) {
+	if s.shown.state != StateQuarantined && s.shown.state != StateCopying {
+		return
 	}
 	if left := l.a.fetcher.Salvage(l.tp); left != nil {
-		short := left.Kept < max(l.progress.maxAcked, l.clients.promises.End) || l.f.promises.orphaned.Load() > 0
-		p.Salvage, p.Reason = &Salvage{*left, short}, p.Reason+LastReplicaHint
+		short := left.Kept < s.progress.everVisible() || l.f.promises.orphaned.Load() > 0
+		p.Salvage = &Salvage{*left, short}
+		p.Reason += LastReplicaHint
 	}
-	return p
 }
 
-// examine finds out how much of a quarantined replica is intact, until stop is called or its rebuild begins.
-func (l *lane) examine(reason string) (stop func()) {
-	ctx, stop := context.WithCancel(l.ctx)
-	l.mu.Lock()
-	l.quarantine.stopExamining = stop
-	l.mu.Unlock()
+// examine finds out in the background how much of a quarantined replica is intact, unless its rebuild has begun.
+func (l *lane) examine(ctx context.Context, reason string) {
 	if !l.a.notes.Quarantines.Rebuilding(l.tp.Topic) {
 		l.a.wg.Go(func() { l.a.fetcher.Examine(ctx, repairLane{l}, repair.CauseOf(reason)) })
 	}
-	return stop
 }

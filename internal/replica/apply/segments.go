@@ -8,6 +8,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/replica/apply/loading"
+	"lockstep/internal/sys/watch"
 )
 
 // A lane appends nothing while its topic is being loaded from segment files. The lane counts as copying, so its new batches wait
@@ -18,39 +19,52 @@ const loadStallTimeout = 30 * time.Second
 
 var errLoadEnded = fmt.Errorf("the load of segment files has ended: %w", errReconnect)
 
-// awaitedLoad returns nil if the lane may append, and otherwise a channel that is closed when the topic's load ends.
-func (conn *connection) awaitedLoad(ctx context.Context) (<-chan struct{}, error) {
+// chooseMethod finds out whether the lane appends, or takes part in a load. It does so once, as soon as the partition has any batch.
+func (conn *connection) chooseMethod(ctx context.Context) error {
 	l := conn.p.l
-	if !conn.methodChosen && (conn.end > 0 || l.hasBatchesToWrite()) {
-		load, err := l.a.loader.Choose(ctx, l.tp.Topic, conn.end == 0)
-		if err == nil && load != nil {
-			err = conn.p.join(ctx, load)
-		}
-		if err != nil {
-			return nil, err
-		}
-		conn.methodChosen = true
+	if conn.methodChosen || conn.end == 0 && !l.hasBatchesToWrite() {
+		return nil
 	}
 
-	load := l.copying.load // only this goroutine changes it
-	if load == nil {
-		return nil, nil
+	load, err := l.a.loader.Choose(ctx, l.tp.Topic, conn.end == 0)
+	if err == nil && load != nil {
+		err = conn.p.join(ctx, load)
+	}
+	if err != nil {
+		return err
+	}
+	conn.methodChosen = true
+	conn.load = load
+	return nil
+}
+
+// awaitSegmentFiles is the step of fill that waits for the end of a load, if there is one. The lane then starts over.
+func (conn *connection) awaitSegmentFiles(ctx context.Context) error {
+	if err := conn.chooseMethod(ctx); err != nil || conn.load == nil {
+		return err
 	}
 
-	select {
-	case <-load.Done():
-		l.restartAtCheckpoint(errLoadEnded)
-		return nil, errLoadEnded
-	default:
-		return load.Done(), nil
+	l := conn.p.l
+	for !watch.Closed(conn.load.Done()) {
+		conn.showFilling(l.view(), "the topic is copied into segment files, which the broker loads when all its partitions are complete")
+		if err := conn.wait(ctx, conn.load.Done()); err != nil {
+			return err
+		}
+		if err := conn.checkLog(ctx); err != nil {
+			return err
+		}
+		if l.txnUnsupported(l.view()) {
+			return errIncomplete
+		}
 	}
+	l.restartAtCheckpoint(errLoadEnded)
+	return errLoadEnded
 }
 
 // hasBatchesToWrite reports whether the lane has queued batches, or must copy some from a peer.
 func (l *lane) hasBatchesToWrite() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.copying.target > 0 || l.queue.Load.Batches > 0
+	s := l.view()
+	return s.progress.target > 0 || s.queue.Load.Batches > 0
 }
 
 // join makes the lane take part in a load. It stops the lane's input, and starts to stage the batches that only peers have.
@@ -63,9 +77,8 @@ func (p *pipe) join(ctx context.Context, load *loading.Load) error {
 
 	p.pending = nil
 	l.mu.Lock()
-	l.stopInput()
-	l.queue.Release(l.queue.Load)
-	l.copying.load = load
+	l.dropAllBatches()
+	l.cursor.source = fromSegmentFiles
 	l.progress.oldest = cmp.Or(l.progress.oldest, l.f.cache.checkpointIndex.Load(), 1)
 	l.mu.Unlock()
 
@@ -81,15 +94,12 @@ func (l *lane) stateToStage() (*fsm.Partition, error) {
 		return nil, err
 	}
 
-	r := resume{from: checkpoint, adopted: l.adopted.state}
-	l.mu.Lock()
-	r.applyTruncations(l.tp, l.history.truncations)
-	l.mu.Unlock()
-	if r.end(l.tp) == 0 {
+	at := l.positionAt(checkpoint)
+	if at.End() == 0 {
 		return nil, nil
 	}
 
-	want := r.state(l.tp)
+	want := at.State
 	if spooled, err := l.f.spool.Read(0, want); err == nil {
 		want = spooled.Start
 		spooled.Close()
@@ -111,14 +121,12 @@ func (a *Applier) copyNeed(tp fsm.TP) loading.Need {
 	}
 
 	// A new topic's first append must not wait for a checkpoint to be decoded.
-	l.mu.Lock()
-	unwritten := max(l.copying.target, l.progress.required, l.progress.prevBatch.End()) == 0 && l.source.following
-	state, txnUnsupported := l.shown.state, l.progress.txnUnsupported
-	l.mu.Unlock()
+	s := l.view()
+	unwritten := max(s.progress.target, s.progress.required, s.progress.prevBatch.End()) == 0 && s.cursor.source == fromFeeder
 	switch {
-	case state.quarantined(): // the quarantine of an empty replica ends within seconds
+	case s.shown.state.quarantined(): // the quarantine of an empty replica ends within seconds
 		return loading.Unknown
-	case unwritten || txnUnsupported || state == StateClosed:
+	case unwritten, l.txnUnsupported(s), s.shown.state == StateClosed:
 		return loading.Nothing
 	}
 

@@ -73,7 +73,7 @@ func TestReadyAfterATruncation(t *testing.T) {
 		},
 		"from a snapshot": func(l laneInput) { l.installState(part) },
 	} {
-		l := laneInput{&lane{shown: laneStatus{state: StateReady}}}
+		l := laneInput{&lane{laneState: laneState{shown: laneStatus{state: StateReady}}}}
 		l.progress.acked, l.progress.required, l.progress.maxAcked, l.progress.maxQueued = 4, 9, 9, 9
 		if l.ready(0) {
 			t.Errorf("%s: ready without what it once had", name)
@@ -106,7 +106,7 @@ func TestRefusedBatchWaitsForItsTruncation(t *testing.T) {
 			}
 			l.mu.Lock()
 			defer l.mu.Unlock()
-			return l.progress.compared
+			return l.compared()
 		})
 		for range 20 { // earlier appends are executed by then
 			if _, _, err := w.local.Reader.LogEnd(t.Context(), "a", 1); err != nil {

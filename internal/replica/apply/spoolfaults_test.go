@@ -169,7 +169,7 @@ func TestSpooledBatchThatWaitsCountsAsRead(t *testing.T) {
 		}}, a.log)}
 	})
 	c.restart()
-	c.applier.feeders[1].spool.reads = backlog.NewReads(func() bool { // asked only about a turn that lasts
+	c.applier.feeders[1].sources.SpoolReads = backlog.NewReads(func() bool { // asked only about a turn that lasts
 		noteOverdue()
 		return true
 	})

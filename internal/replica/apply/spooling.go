@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/replica/apply/backlog"
+	"lockstep/internal/replica/apply/catchup"
 	"lockstep/internal/replica/apply/spool"
 )
 
@@ -26,7 +26,6 @@ const (
 // spooler is a Raft group's spool. Only the flusher uses due and failedAt.
 type spooler struct {
 	*spool.Spool
-	reads    *backlog.Reads // separate from feeder.reads, so that throttled reads do not delay other topics
 	limit    atomic.Int64
 	problem  atomic.Pointer[string]
 	due      *pendingCheckpoint // durable except for the batches that must be spooled; nil: none
@@ -58,21 +57,24 @@ func (f *feeder) spoolStatus() *SpoolStatus {
 	}
 
 	for tp, l := range f.lanes {
-		l.mu.Lock()
-		if !l.shown.state.inactive() && l.belowCheckpoint() {
+		if state := l.view(); !state.shown.state.inactive() && l.belowCheckpoint(state) {
 			s.Full = append(s.Full, tp)
 		}
-		l.mu.Unlock()
 	}
 	slices.SortFunc(s.Full, fsm.TP.Compare)
 	return s
 }
 
 // belowCheckpoint reports whether the broker is known to be missing batches from before the checkpoint, which the Raft log no
-// longer retains for it. l.mu is held.
-func (l *lane) belowCheckpoint() bool {
-	p := &l.progress
-	return !p.txnUnsupported && (p.acked < l.copying.target || l.copying.load != nil || p.compared && p.blocks(l.f.cache.checkpointIndex.Load()))
+// longer retains for it.
+func (l *lane) belowCheckpoint(s *laneState) bool {
+	switch {
+	case l.txnUnsupported(s):
+		return false
+	case s.progress.acked < s.progress.target, s.cursor.source == fromSegmentFiles:
+		return true
+	}
+	return s.compared() && s.mayLack(l.f.cache.checkpointIndex.Load())
 }
 
 // shouldSpool reports whether checkpoints should pass the lanes that are copying. While the spool cannot be written, the
@@ -179,13 +181,10 @@ func (f *feeder) saveToSpool(ctx context.Context, c *pendingCheckpoint) error {
 			continue
 		}
 
-		l.mu.Lock()
-		truncations := l.history.truncations
-		l.mu.Unlock()
-		r := resume{from: state, adopted: l.adopted.state}
-		r.applyTruncations(tp, truncations)
-		if f.machine.Partitions[tp].NextOffset > r.end(tp) {
-			written = append(written, spool.Partition{TP: tp, Start: r.state(tp), Truncations: truncations})
+		truncations := l.view().history.truncations
+		at := catchup.AtCheckpoint(state, tp, l.adopted.state, truncations)
+		if f.machine.Partitions[tp].NextOffset > at.End() {
+			written = append(written, spool.Partition{TP: tp, Start: at.State, Truncations: truncations})
 		}
 	}
 	f.mu.Unlock()
@@ -199,4 +198,23 @@ func (r Replicas) SpooledAbove(tp fsm.TP, offset int64) (bytes int64) {
 		bytes += f.spool.BytesAbove(tp, offset)
 	}
 	return bytes
+}
+
+// Spooled returns a partition's batches below the checkpoint from about an offset on, or spool.ErrNotSpooled.
+func (r Replicas) Spooled(tp fsm.TP, from int64) (*spool.Reader, error) {
+	l := r.a.lane(tp)
+	if l == nil || l.f.spool.BytesAbove(tp, from) == 0 {
+		return nil, spool.ErrNotSpooled
+	}
+
+	checkpoint, err := l.f.checkpoint()
+	if err != nil {
+		return nil, err
+	}
+
+	at := catchup.AtCheckpoint(checkpoint, tp, nil, l.view().history.truncations)
+	if at.State == nil {
+		return nil, spool.ErrNotSpooled
+	}
+	return l.f.spool.Read(from, at.State)
 }

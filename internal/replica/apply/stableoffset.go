@@ -26,11 +26,11 @@ func (conn *connection) compareStable(ctx context.Context) error {
 		return nil
 	}
 	conn.stableCompared = true
-	l.mu.Lock()
-	transactions, hidden := l.history.transactions, max(conn.start, l.start.want, l.copying.flatEnd.Load())
-	l.mu.Unlock()
-	want, before := conn.committedStable(), p.wrongStable
-	if !transactions || !want.Known {
+	s := l.view()
+	hidden := max(conn.start, l.start.get().want, l.copied.flatEnd.Load())
+	want := conn.committedStable(&s.progress.prevBatch)
+	before := p.wrongStable
+	if !s.history.transactions || !want.Known {
 		return nil
 	}
 	got, err := l.a.cfg.Broker.StableOffset(ctx, l.name, l.tp.Partition)
@@ -50,8 +50,8 @@ func (conn *connection) compareStable(ctx context.Context) error {
 }
 
 // committedStable returns the state machine's stable offset at the broker's log end.
-func (conn *connection) committedStable() backlog.StableAfter {
-	for _, it := range []*backlog.Item{conn.p.last, &conn.p.l.progress.prevBatch} { // only this goroutine changes them
+func (conn *connection) committedStable(previous *backlog.Item) backlog.StableAfter {
+	for _, it := range []*backlog.Item{conn.p.last, previous} {
 		if it != nil && it.End() == conn.end && it.Stable.Known {
 			return it.Stable
 		}
@@ -62,11 +62,8 @@ func (conn *connection) committedStable() backlog.StableAfter {
 // whyTxnUnsupported returns why the broker must not host the partition, or "". A broker that failed the transaction self-test
 // (package examine) could write a marker twice, or show aborted records. examined is closed when the result may have changed. It
 // is nil for a partition without transactions.
-func (l *lane) whyTxnUnsupported() (why string, examined <-chan struct{}) {
-	l.mu.Lock()
-	transactions := l.history.transactions
-	l.mu.Unlock()
-	if !transactions || l.a.cfg.Transactions == nil {
+func (l *lane) whyTxnUnsupported(s *laneState) (why string, examined <-chan struct{}) {
+	if !s.history.transactions || l.a.cfg.Transactions == nil {
 		return "", nil
 	}
 	found, examined := l.a.cfg.Transactions.Changed()
@@ -74,4 +71,37 @@ func (l *lane) whyTxnUnsupported() (why string, examined <-chan struct{}) {
 		why = "the partition has had transactions, and this node's broker cannot hold them: " + advice.Defuse(found.Reason) + advice.Next + adviceTxnUnsupported
 	}
 	return why, examined
+}
+
+func (l *lane) txnUnsupported(s *laneState) bool {
+	why, _ := l.whyTxnUnsupported(s)
+	return why != ""
+}
+
+// awaitTransactionSupport is the step of fill that appends nothing for as long as the broker must not host the partition.
+func (conn *connection) awaitTransactionSupport(ctx context.Context) error {
+	p := conn.p
+	l := p.l
+	for {
+		if err := conn.checkLog(ctx); err != nil {
+			return err
+		}
+		why, examined := l.whyTxnUnsupported(l.view())
+		if why == "" {
+			p.lacksTransactions = false
+			return nil
+		}
+
+		if err := p.deleteRecords(ctx); err != nil {
+			return err
+		}
+		if !p.lacksTransactions {
+			p.lacksTransactions = true
+			l.a.log.Error("this node does not serve a partition with transactions", "topic", l.name, "partition", l.tp.Partition, "reason", why)
+		}
+		l.enter(filling{}, laneStatus{state: StateConnecting, reason: why})
+		if err := conn.wait(ctx, examined); err != nil {
+			return err
+		}
+	}
 }

@@ -46,7 +46,7 @@ func (f *feeder) suspend(ctx context.Context) {
 	clear(f.checkpoints.deleting)
 	f.suspension.unloaded = true
 	for tp, l := range f.lanes {
-		if _, pending := l.owed(time.Time{}); pending {
+		if l.owed(time.Time{}).pending() {
 			f.promises.orphaned.Store(f.cursor)
 		}
 		f.a.dropLane(tp)

@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"sync"
 	"time"
 
 	"lockstep/fsm"
@@ -22,62 +23,79 @@ const (
 	tailsShare = 4
 )
 
-// laneTail is a tail with its readers. The lane's mu guards it.
-type laneTail struct {
-	backlog.Tail
-	readers     map[chan<- struct{}]struct{}
+// tailReaders are the Fetch requests that wait for a partition's tail. They may arrive in any phase.
+type tailReaders struct {
+	mu          sync.Mutex
+	waiting     map[chan<- struct{}]struct{}
 	wantedUntil time.Time
-	announced   int64       // the visible offset of which the readers know
-	expiry      *time.Timer // nil unless it runs
+}
+
+func (r *tailReaders) add(wake chan<- struct{}) (added bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if _, twice := r.waiting[wake]; twice {
+		return false
+	}
+	if r.waiting == nil {
+		r.waiting = make(map[chan<- struct{}]struct{})
+	}
+	r.waiting[wake] = struct{}{}
+	return true
+}
+
+func (r *tailReaders) remove(wake chan<- struct{}, wantedUntil time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.waiting, wake)
+	r.wantedUntil = wantedUntil
+}
+
+func (r *tailReaders) wantTail(now time.Time) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.waiting) > 0 || now.Before(r.wantedUntil)
+}
+
+func (r *tailReaders) wake() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for reader := range r.waiting {
+		watch.Signal(reader)
+	}
 }
 
 // keepInTail adds a committed item, or drops the tail if nobody can use it. l.mu is held.
-func (l *lane) keepInTail(it *backlog.Item, now time.Time) {
-	t := &l.clients.tail
-	wanted := len(t.readers) > 0 || now.Before(t.wantedUntil)
-	if !wanted || it.Kind != partlog.Records || it.IsGap() || l.history.transactions || !l.f.promises.allowed.Load() {
-		t.Clear()
+func (f *following) keepInTail(it *backlog.Item, now time.Time) {
+	l := f.l
+	plain := it.Kind == partlog.Records && !it.IsGap() && !l.history.transactions
+	if !plain || !l.f.promises.allowed.Load() || !l.readers.wantTail(now) {
+		f.tail.Clear()
 		return
 	}
 
-	t.Add(it, l.tp.Topic, now, l.a.cfg.GroupBytes/tailsShare)
-	if t.expiry == nil {
-		t.expiry = time.AfterFunc(tailAge, l.expireTail)
+	f.tail.Add(it, l.tp.Topic, now, l.a.cfg.GroupBytes/tailsShare)
+	if f.expiry == nil {
+		f.expiry = time.AfterFunc(tailAge, f.expireTail)
 	}
 }
 
-func (l *lane) expireTail() {
+func (f *following) expireTail() {
+	l := f.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if t := &l.clients.tail; t.expiry != nil && t.Expire(time.Now().Add(-tailAge)) {
-		t.expiry.Reset(tailAge)
+	if f.expiry != nil && f.tail.Expire(time.Now().Add(-tailAge)) {
+		f.expiry.Reset(tailAge)
 	} else {
-		t.expiry = nil
+		f.expiry = nil
 	}
 }
 
-// forgetAhead drops what the lane holds beyond the broker's log, because that part of the log may have changed. l.mu is held.
-func (l *lane) forgetAhead() {
-	l.clients.promises.Forget()
-	l.clients.tail.Clear()
-	if l.clients.tail.expiry != nil {
-		l.clients.tail.expiry.Stop()
-		l.clients.tail.expiry = nil
-	}
-	l.clients.tail.wake()
-}
-
-func (t *laneTail) wake() {
-	for r := range t.readers {
-		watch.Signal(r)
-	}
-}
-
-// announce wakes the readers if there is more to read.
-func (t *laneTail) announce(visible int64) {
-	if visible != t.announced {
-		t.announced = visible
-		t.wake()
+// announce wakes the readers if there is more to read. l.mu is held.
+func (f *following) announce() {
+	visible := f.l.progress.visible()
+	if f.l.serves() && visible != f.announced {
+		f.announced = visible
+		f.l.readers.wake()
 	}
 }
 
@@ -88,38 +106,18 @@ func (p Promises) WatchTails(partitions []fsm.TP, wake chan<- struct{}) (stop fu
 	stop = func() {
 		until := time.Now().Add(tailWantedFor)
 		for _, l := range lanes {
-			l.removeReader(wake, until)
+			l.readers.remove(wake, until)
 		}
 	}
 
 	for _, tp := range partitions {
 		l := p.a.lane(tp)
-		if l == nil || !l.addReader(wake) {
+		if l == nil || !l.readers.add(wake) {
 			return stop, false
 		}
 		lanes = append(lanes, l)
 	}
 	return stop, true
-}
-
-func (l *lane) addReader(wake chan<- struct{}) (added bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if _, twice := l.clients.tail.readers[wake]; twice {
-		return false
-	}
-	if l.clients.tail.readers == nil {
-		l.clients.tail.readers = make(map[chan<- struct{}]struct{})
-	}
-	l.clients.tail.readers[wake] = struct{}{}
-	return true
-}
-
-func (l *lane) removeReader(wake chan<- struct{}, wantedUntil time.Time) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	delete(l.clients.tail.readers, wake)
-	l.clients.tail.wantedUntil = wantedUntil
 }
 
 // ReadTail appends all batches from an offset to the end of the log, which it also returns. The batches must not be modified. It
@@ -132,10 +130,11 @@ func (p Promises) ReadTail(into []kafkawire.Batch, tp fsm.TP, offset int64) (bat
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.isWhole() || l.history.transactions || l.mayLackOrphans() {
+	f := l.following()
+	if f == nil || !l.isWhole(&l.laneState) || l.history.transactions || l.mayLackOrphans() {
 		return into, 0, false
 	}
-	end = l.visible()
-	batches, ok = l.clients.tail.Read(into, offset, end)
+	end = l.progress.visible()
+	batches, ok = f.tail.Read(into, offset, end)
 	return batches, end, ok
 }

@@ -53,3 +53,51 @@ func (ws waiters) notify(err error) {
 		w.fn(err)
 	}
 }
+
+// whenVisible calls w when the lane serves the awaited batch, or with the error that prevents it.
+func (l *lane) whenVisible(w waiter) {
+	if waits, err := l.addWaiter(w); !waits {
+		w.fn(err)
+	}
+}
+
+func (l *lane) addWaiter(w waiter) (waits bool, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case l.shown.state == StateClosed:
+		return false, ErrClosed
+	case l.shown.state.quarantined():
+		return false, ErrQuarantined
+	}
+	if err := l.history.lost(&w); err != nil {
+		return false, err
+	}
+	if l.reaches(&w) && l.serves() {
+		return false, nil
+	}
+
+	l.waiters = append(l.waiters, w)
+	if !w.takesPromise || w.end <= l.progress.maxQueued { // a batch that is yet to come may be promised, and otherwise does not linger
+		l.hurry(&l.laneState)
+	}
+	return true, nil
+}
+
+// reaches reports whether the lane has come as far as a waiter needs.
+func (s *laneState) reaches(w *waiter) bool {
+	return w.end <= s.progress.acked || w.takesPromise && w.end <= s.progress.promised
+}
+
+// takeServed follows each change of the lane's progress. It removes the waiters whose offset is now visible. l.mu is held; the caller
+// notifies them after it releases l.mu.
+func (l *lane) takeServed() waiters {
+	if f := l.following(); f != nil {
+		f.promise()
+		f.announce()
+	}
+	if !l.serves() {
+		return nil
+	}
+	return l.waiters.take(l.reaches)
+}

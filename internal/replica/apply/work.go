@@ -23,26 +23,23 @@ type Backlog struct {
 
 func workOf(it *partlog.Item) uint64 { return 1 + uint64(it.Length/requestBytes) }
 
-// countWritten counts an item that the broker has taken, from the Raft log or from a peer.
-func (l *lane) countWritten(it *partlog.Item) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.history.work.Written += workOf(it)
+// count counts an item that the broker has taken, from the Raft log or from a peer.
+func (w *Work) count(it *partlog.Item) {
+	w.Written += workOf(it)
 	if it.Kind == partlog.Transactional || it.Kind == partlog.Marker {
-		l.history.work.Transactional += workOf(it)
+		w.Transactional += workOf(it)
 	}
 }
 
 // addBacklog notes a lane whose broker is missing the entry at index oldest.
 func (s *GroupStatus) addBacklog(l *lane, oldest uint64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if !l.history.transactions {
+	history := l.view().history
+	if !history.transactions {
 		return
 	}
 
 	if s.Backlogs == nil {
 		s.Backlogs = make(map[fsm.TP]Backlog)
 	}
-	s.Backlogs[l.tp] = Backlog{oldest, l.history.work}
+	s.Backlogs[l.tp] = Backlog{oldest, history.work}
 }

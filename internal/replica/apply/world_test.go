@@ -112,8 +112,6 @@ func (w *world) start() {
 // stop closes the applier, which must end every work.
 func (w *world) stop() {
 	w.t.Helper()
-	w.wantLegalLanes()
-
 	done := make(chan error, 1)
 	go func() { done <- w.applier.Close() }()
 	select {
@@ -277,7 +275,6 @@ func (w *world) settled() {
 			return s.QueuedBytes == 0 && s.QueuedBatches == 0 && len(s.Offline) == 0 && s.BrokerApplied == w.logs[id].applied.Get()
 		})
 	}
-	w.wantLegalLanes()
 }
 
 func (w *world) partitions() []fsm.TP {
@@ -369,5 +366,4 @@ func (w *world) wantQuarantine(tp fsm.TP, words string) {
 	if err := w.visible(tp, 1<<40); !errors.Is(err, ErrQuarantined) {
 		w.t.Errorf("a waiter for %s got %v", tp, err)
 	}
-	w.wantLegalLanes()
 }

@@ -121,3 +121,13 @@ func KnownStable(offset int64) StableAfter { return StableAfter{offset, true} }
 
 // upTo returns the last stable offset of a log that ends at end, inside the item.
 func (s StableAfter) upTo(end int64) StableAfter { return StableAfter{min(s.Offset, end), s.Known} }
+
+// LastOf returns a partition's last batch. If that is unknown, only the offset and the last stable offset are set.
+func LastOf(p *fsm.Partition) Item {
+	last := Known(partlog.Header{Base: p.NextOffset})
+	if p.LastBatch.Count > 0 {
+		last = Known(p.LastBatch)
+	}
+	last.Stable = KnownStable(p.StableOffset())
+	return last
+}

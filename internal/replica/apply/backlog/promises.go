@@ -15,9 +15,6 @@ const (
 // Promises tracks the certain batches (kafkawire.Batch.IsCertain) that a partition's broker does not have yet. The lane's mu
 // guards it.
 type Promises struct {
-	// End is the promised offset. Each batch below it is certain, or has been in the broker, so no truncation can remove it.
-	End int64
-
 	open []certainBatch // by offset; other batches may lie between them
 
 	lastStored time.Time
@@ -53,11 +50,11 @@ func (p *Promises) Stored(end int64) {
 	}
 }
 
-// Advance moves End over the certain batches that directly follow the broker's log, as far as the limits allow. It stops at any
-// other batch, because a truncation there would remove all that follow.
-func (p *Promises) Advance(stored int64) {
+// Reach returns the end of the certain batches that directly follow the broker's log, as far as the limits allow, or 0 if there is
+// none. It stops at any other batch, because a truncation there would remove all that follow.
+func (p *Promises) Reach(stored int64) (end int64) {
 	if len(p.open) == 0 || time.Since(p.open[0].committed) > maxPromisedAge {
-		return
+		return 0
 	}
 
 	// Each batch needs a request of its own, whereas the batches that wait for an acknowledgement are merged.
@@ -68,8 +65,9 @@ func (p *Promises) Advance(stored int64) {
 			break
 		}
 		at = b.end
-		p.End = max(p.End, at)
+		end = at
 	}
+	return end
 }
 
 // Forget drops the batches that are not promised yet, because others may get their offsets.

@@ -1,103 +1,71 @@
-package apply
+package catchup
 
 import (
-	"context"
-
 	"lockstep/fsm"
 	"lockstep/internal/replica/apply/backlog"
 	"lockstep/kafkawire"
 )
 
-// batchSource says where the batches of a lane come from: the feeder, or a catch-up that reads the Raft log again after the
-// lane fell behind. A new lane follows the feeder. The lane's mu guards it.
-type batchSource struct {
-	following bool               // the lane takes the feeder's batches
-	entry     uint64             // the newest Raft entry from which the lane took a batch
-	resume    *resume            // where the next catch-up begins; nil: none is due
-	gen       uint64             // number of the newest catch-up; only that one may push
-	cancel    context.CancelFunc // ends the running catch-up; nil if there was none
+// Position is where a Reader continues. If Next is below End, the Reader first gets the batches between the two from the spool or
+// from a peer. It then reads the Raft log after Index.
+type Position struct {
+	Index uint64         // a Raft entry, usually that of a checkpoint
+	State *fsm.Partition // the partition after that entry, without what was truncated later; nil: it is empty. It is never modified.
+
+	Next     int64           // the next offset to push
+	Last     kafkawire.Batch // the broker's batch that ends at Next, not compared yet; nil: none
+	LostFrom *int64          // where the log of a broker that has lost batches ends; nil: it only lags
+
+	inCheckpoint bool      // State is from the checkpoint. An adopted state belongs to a later entry.
+	read         readEntry // how far the Raft log was read
 }
 
-// stop detaches the lane from the feeder and cancels the catch-up.
-func (s *batchSource) stop() {
-	s.resume, s.following = nil, false
-	s.gen++
-	if s.cancel != nil {
-		s.cancel()
-	}
-}
-
-// begin returns the pending catch-up's context, start position and number. The caller calls cancel when it ends.
-func (s *batchSource) begin(parent context.Context) (ctx context.Context, cancel context.CancelFunc, from *resume, gen uint64) {
-	from, s.resume = s.resume, nil
-	s.gen++
-	ctx, s.cancel = context.WithCancel(parent)
-	return ctx, s.cancel, from, s.gen
-}
-
-// resume is the position at which a catch-up begins. from is a state of the Raft group, and pos is the next offset to queue. If
-// pos is below the partition's log end offset in from, the catch-up first copies the difference from a peer. It then reads the
-// Raft log, starting at the entry after from.
-type resume struct {
-	from      *fsm.Group
-	adopted   *fsm.Partition // the adopted state, if from is older than the partition; nil: it begins empty
-	truncated *fsm.Partition // the partition's state after later truncations; nil: there are none
-	read      *readPosition  // how far the lane has read the Raft log after from; nil: not at all
-	pos       int64
-	last      kafkawire.Batch // the broker's batch that ends at pos, not compared yet; nil: none
-	lostFrom  *int64          // where the log of a broker that has lost batches ends; nil: it only lags
-}
-
-// readPosition is a Raft entry, and the partition's log end offset after it.
-type readPosition struct {
+// readEntry is a Raft entry, and the partition's log end offset after it, regardless of later truncations.
+type readEntry struct {
 	index  uint64
 	offset int64
 }
 
-// reached returns how far the catch-up has come in the Raft log.
-func (r *resume) reached(tp fsm.TP) readPosition {
-	if r.read != nil {
-		return *r.read
+// AtCheckpoint returns the position that follows a checkpoint. adopted is the partition's state at its adoption, which counts if the
+// checkpoint is older than the partition. It is nil for a partition that begins empty.
+func AtCheckpoint(checkpoint *fsm.Group, tp fsm.TP, adopted *fsm.Partition, later backlog.Truncations) *Position {
+	at := &Position{Index: checkpoint.Index, State: adopted}
+	if p := checkpoint.Partitions[tp]; p != nil {
+		at.State = p
+		at.inCheckpoint = true
 	}
-	return readPosition{r.from.Index, r.end(tp)}
+	at.read = readEntry{index: at.Index, offset: at.End()}
+	if at.State != nil {
+		at.State = later.After(at.State, at.Index)
+	}
+	at.Next = at.End()
+	return at
 }
 
-// state returns the partition's state at index r.from.Index, nil if it begins empty. The caller must not modify it.
-func (r *resume) state(tp fsm.TP) *fsm.Partition {
-	if r.truncated != nil {
-		return r.truncated
-	}
-	if p := r.from.Partitions[tp]; p != nil {
-		return p
-	}
-	return r.adopted
+// Before returns the position of a batch that is in the Raft log.
+func Before(it *backlog.Item) *Position {
+	previous := readEntry{index: it.Index - 1, offset: it.Base}
+	return &Position{Index: previous.index, Next: previous.offset, read: previous}
 }
 
-// applyTruncations removes from the state what later truncations removed from the log.
-func (r *resume) applyTruncations(tp fsm.TP, all backlog.Truncations) {
-	r.truncated = nil
-	if p := r.state(tp); p != nil {
-		if left := all.After(p, r.from.Index); left != p {
-			r.truncated = left
-		}
+// End returns the log end offset of State.
+func (at *Position) End() int64 {
+	if at.State == nil {
+		return 0
 	}
+	return at.State.NextOffset
 }
 
-// end returns the log end offset of the state.
-func (r *resume) end(tp fsm.TP) int64 {
-	if p := r.state(tp); p != nil {
-		return p.NextOffset
-	}
-	return 0
+// Reached returns the last Raft entry that was read, and the partition's log end offset after it.
+func (at *Position) Reached() (index uint64, offset int64) {
+	return at.read.index, at.read.offset
 }
 
-// oldest returns the first Raft entry whose batches the broker may be missing. A batch that must be copied from a peer can belong
+// Oldest returns the first Raft entry whose batches the broker may be missing. A batch that must be copied from a peer can belong
 // to any entry up to the checkpoint.
-func (r *resume) oldest() uint64 {
-	for tp := range r.from.Partitions { // at most one; an adopted state belongs to an entry after the checkpoint
-		if r.pos < r.end(tp) {
-			return max(r.from.Index, 1)
-		}
+func (at *Position) Oldest() uint64 {
+	if at.inCheckpoint && at.Next < at.End() {
+		return max(at.Index, 1)
 	}
-	return r.from.Index + 1
+	return at.Index + 1
 }

@@ -1,0 +1,99 @@
+package apply
+
+import "time"
+
+// phase is what other goroutines need to know of the phase in which a lane's goroutine is. A lane has exactly one, so the state of two
+// phases never exists together. It is detached, filling, a *following or a *quarantine.
+type phase interface{ isPhase() }
+
+// detached is the phase while a lane attaches or recovers from an error, and after its end. Nothing is known of the broker's log.
+type detached struct{}
+
+// filling is the phase while the broker's log agrees with the committed log, but the lane does not follow it. See fill.go.
+type filling struct{}
+
+func (detached) isPhase()    {}
+func (filling) isPhase()     {}
+func (*following) isPhase()  {}
+func (*quarantine) isPhase() {}
+
+// following returns nil in any other phase. The lane's mu must be held while the result is used.
+func (s *laneState) following() *following {
+	f, _ := s.phase.(*following)
+	return f
+}
+
+// quarantine returns nil in any other phase.
+func (s *laneState) quarantine() *quarantine {
+	q, _ := s.phase.(*quarantine)
+	return q
+}
+
+// compared reports whether the broker's log end was compared on the present connection.
+func (s *laneState) compared() bool { return s.phase == filling{} || s.following() != nil }
+
+// enter changes the lane's phase and status, calls the waiters that are now served, and announces a new state. Only the lane's
+// goroutine calls it.
+func (l *lane) enter(p phase, shown laneStatus) {
+	l.mu.Lock()
+	changed := l.setPhase(p, shown)
+	served := l.takeServed()
+	l.mu.Unlock()
+
+	served.notify(nil)
+	if changed {
+		l.a.bump()
+	}
+}
+
+// setPhase reports whether the shown state has changed. It sets shown.since. l.mu is held.
+func (l *lane) setPhase(p phase, shown laneStatus) (changed bool) {
+	if l.phase != p {
+		l.forgetAhead()
+		l.phase = p
+	}
+
+	changed = l.shown.state != shown.state
+	shown.since = l.shown.since
+	if changed {
+		shown.since = time.Now()
+	}
+	l.shown = shown
+	l.unblock()
+	return changed
+}
+
+// showOffline records why a detached lane cannot serve its partition. forRepair becomes Attempt.ForRepair. If the broker refuses a
+// committed batch, the refusal replaces reason, and showOffline returns true.
+func (l *lane) showOffline(reason string, forRepair bool) (refused bool) {
+	s := l.view()
+	shown := laneStatus{state: s.shown.state, reason: reason, attempt: Attempt{At: time.Now(), ForRepair: forRepair}}
+	switch {
+	case s.refusal.current != nil:
+		shown.state = StateRefused
+		shown.reason = s.refusal.current.String()
+	case shown.state == StateReady, shown.state == StateCopying:
+		shown.state = StateConnecting
+	}
+	l.enter(detached{}, shown)
+	return s.refusal.current != nil
+}
+
+// stopServing enters a quarantine or ends the lane. It fails all waiters with err, and releases the lane's memory.
+func (l *lane) stopServing(p phase, shown laneStatus, err error) {
+	l.mu.Lock()
+	l.dropAllBatches()
+	l.requests.clear()
+	l.progress.oldest = 0
+	l.refusal.current = nil
+	if shown.state == StateQuarantined {
+		l.requests.quarantine = ""
+	}
+	l.setPhase(p, shown)
+	all := append(l.waiters, l.start.refuseWaiters(err)...)
+	l.waiters = nil
+	l.mu.Unlock()
+
+	l.a.bump()
+	all.notify(err)
+}
