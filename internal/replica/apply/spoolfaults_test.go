@@ -6,12 +6,14 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"lockstep/fsm"
 	"lockstep/internal/replica/apply/backlog"
+	"lockstep/internal/replica/rebuild"
 	"lockstep/internal/replica/repair"
 	"lockstep/kafkawire"
 )
@@ -135,8 +137,9 @@ func TestRebuildWaitsUntilTheSpoolHasNoLostRecords(t *testing.T) {
 	c.applier.ReadLost(func() fsm.LostRanges { return fsm.LostRanges{{TP: tpA, From: c.target, To: c.end(tpA)}} })
 	c.applier.lane(tpA).startQuarantine("it has lost records")
 	c.quarantined(tpA)
-	if mayRewrite, err := c.applier.Find(tpA).MayRewriteLost(); !mayRewrite || err != nil {
-		t.Error("the new replica would get the lost records from the spool")
+	err := c.applier.Rebuild(t.Context(), tpA.Topic, rebuild.Options{})
+	if err == nil || !strings.Contains(err.Error(), "must first pass the lost offsets") {
+		t.Fatalf("the new replica would get the lost records from the spool: %v", err)
 	}
 
 	trusting(&c.cfg)
