@@ -71,8 +71,8 @@ func (w *worker) waitInQuarantine(reason string) bool {
 
 	w.p.renewAttempts()
 	w.p.startOver()
+	l.start.acceptWaiters() // first, so that nobody gets ErrQuarantined from a lane that shows another state
 	l.enter(detached{}, laneStatus{state: StateOpening})
-	l.start.acceptWaiters()
 	return true
 }
 
