@@ -34,10 +34,10 @@ func (l *lane) beginFollowing() {
 	l.enter(&following{l: l, tail: backlog.Tail{Group: &l.f.load}}, laneStatus{state: StateReady})
 }
 
-// endFollowing leaves the shown state to the next phase. A lane that only drops truncated batches thus stays ready.
+// endFollowing leaves the shown state to the next phase. A lane that only drops truncated batches thus goes on serving.
 func (l *lane) endFollowing() { l.enter(filling{}, l.view().shown) }
 
-// staysComplete returns errIncomplete when the catch-up of a lane that had fallen behind must copy from a peer.
+// staysComplete returns errIncomplete when a catch-up must copy from a peer, or has found an offset gap in the copy.
 func (l *lane) staysComplete() (bool, error) {
 	if l.view().progress.target > 0 || l.copied.keys.isDue() {
 		return false, errIncomplete

@@ -23,7 +23,7 @@ func (w *waiter) truncatedBy(c backlog.Truncation) bool {
 // skippedBy reports whether a Raft snapshot replaced the awaited batch's entry, which may hide a truncation.
 func (w *waiter) skippedBy(skipped uint64) bool { return w.at.Index > 0 && w.at.Index <= skipped }
 
-// waiters are guarded by the mu of their lane until take removes them.
+// waiters are guarded by the mu of their lane, or of its logStart, until take removes them.
 type waiters []waiter
 
 // take removes and returns the waiters that match.
