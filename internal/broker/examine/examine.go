@@ -55,7 +55,7 @@ func (e *Examiner) Examine(ctx context.Context) (*broker.Profile, error) {
 	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
 	defer cancel()
 	x := &examination{e: e, ctx: ctx, admin: broker.NewAdmin(e.cfg), reader: broker.NewReader(e.cfg), appender: broker.NewAppender(e.cfg)}
-	defer func() { _ = errors.Join(x.appender.Close(), x.reader.Close(), x.admin.Close()) }()
+	defer x.close()
 	if e.last != nil && x.sameBroker(e.last.AppendMode) {
 		return e.last, nil
 	}
@@ -74,6 +74,10 @@ type examination struct {
 	admin    *broker.Admin
 	reader   *broker.Reader
 	appender *broker.Appender
+}
+
+func (x *examination) close() {
+	_ = errors.Join(x.appender.Close(), x.reader.Close(), x.admin.Close())
 }
 
 // sameBroker reports whether the last result still holds. A broker in serial mode keeps no producer state, so the test batches

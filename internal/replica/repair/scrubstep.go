@@ -51,15 +51,21 @@ func (s *Scrubber) step(ctx context.Context, sl *scrubbedLog, budget int64) (mor
 		return false, errNotServed
 	}
 	f, err := s.checkExcess(ctx, sl, end)
-	if f == nil && err == nil {
-		f, err = s.checkStable(ctx, sl, max(start, want.LogStart))
-	}
-	if f == nil && err == nil && budget > 0 {
-		// A broker may have deleted records, and report its old log start after a restart.
-		f, err = s.readToGoal(ctx, sl, want, max(start, min(want.LogStart, to)), to, max(budget, scrubBytes))
-	}
 	if err != nil {
 		return false, err
+	}
+	if f == nil {
+		f, err = s.checkStable(ctx, sl, max(start, want.LogStart))
+		if err != nil {
+			return false, err
+		}
+	}
+	if f == nil && budget > 0 {
+		// A broker may have deleted records, and report its old log start after a restart.
+		f, err = s.readToGoal(ctx, sl, want, max(start, min(want.LogStart, to)), to, max(budget, scrubBytes))
+		if err != nil {
+			return false, err
+		}
 	}
 	if now, _, still := p.View(); !still || now != view {
 		sl.pass = pass{}
@@ -137,8 +143,11 @@ func (sl *scrubbedLog) mayBeDeleted(offset int64) bool {
 
 // reset starts over with a log whose view changed.
 func (s *Scrubber) reset(sl *scrubbedLog, view View) {
-	sl.pass, sl.suspicion, sl.excess = pass{view: view}, nil, Moment{}
-	sl.stability, sl.lateStart = Stability{}, Moment{}
+	sl.pass = pass{view: view}
+	sl.suspicion = nil
+	sl.excess = Moment{}
+	sl.stability = Stability{}
+	sl.lateStart = Moment{}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	sl.proof = proof{}
@@ -160,7 +169,10 @@ func (s *Scrubber) noteProgress(sl *scrubbedLog) {
 		return
 	}
 
-	sl.goal, sl.suspicion, sl.timesFound, sl.lateStart = nil, nil, 0, Moment{}
+	sl.goal = nil
+	sl.suspicion = nil
+	sl.timesFound = 0
+	sl.lateStart = Moment{}
 	if !sl.complete {
 		sl.mark = bookmark{Passed: time.Now()}
 	}
@@ -172,7 +184,9 @@ func (s *Scrubber) noteProgress(sl *scrubbedLog) {
 	if !sl.complete {
 		sl.proof.at = time.Now()
 	}
-	sl.proof.to, sl.proof.gap, sl.complete = sl.read.proved(), sl.read.gap, true
+	sl.proof.to = sl.read.proved()
+	sl.proof.gap = sl.read.gap
+	sl.complete = true
 }
 
 // confirms notes a finding, and reports whether it was found often enough in a row.
@@ -180,7 +194,8 @@ func (sl *scrubbedLog) confirms(f *finding) bool {
 	if f.same(sl.suspicion) {
 		sl.timesFound++
 	} else {
-		sl.suspicion, sl.timesFound = f, 1
+		sl.suspicion = f
+		sl.timesFound = 1
 	}
 	if sl.read != nil { // read again what no hash verified
 		saved := sl.saved
@@ -250,8 +265,9 @@ func (s *Scrubber) readOn(ctx context.Context, sl *scrubbedLog, want *fsm.Partit
 		budget -= int64(len(raw))
 		r.size += int64(len(raw))
 		s.countBytes(len(raw))
-		if len(raw) == 0 {
-			r.Offset, r.chained = to, false // compaction removed everything
+		if len(raw) == 0 { // compaction removed everything
+			r.Offset = to
+			r.chained = false
 		}
 		for gaps := p.Gaps(); len(raw) > 0; {
 			b, rest, err := kafkawire.ParseBatch(raw)

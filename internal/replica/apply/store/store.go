@@ -15,7 +15,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"maps"
 	"os"
 	"slices"
 	"sync"
@@ -140,7 +139,11 @@ func (t *Table[K, V]) All() iter.Seq2[K, V] {
 	return func(yield func(K, V) bool) {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		maps.All(t.by)(yield)
+		for k, v := range t.by {
+			if !yield(k, v) {
+				return
+			}
+		}
 	}
 }
 
