@@ -51,7 +51,8 @@ type ForgetDeletedRules struct {
 // applyAccess applies the commands of this file, and returns false for any other command.
 // The result has the revision with which the change takes effect.
 func (c *Catalog) applyAccess(index uint64, args any) (r Result, ok bool) {
-	a, before := c.Access, c.Access.Revision
+	a := c.Access
+	before := c.Access.Revision
 	var err error
 	switch cmd := args.(type) {
 	case *CreateACLs:

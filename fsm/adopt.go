@@ -155,19 +155,29 @@ func (a *AdoptedPartition) problem() string {
 	switch {
 	case a.Start < 0 || a.End < a.Start || a.End > 1<<62:
 		return "its offsets are not in order"
-	case a.Last.Count < 0 || a.Last.Count > 0 && (a.Last.Base < 0 || a.Last.End() != a.End || a.Last.EpochSequence() != partlog.Adopted(a.Last.Base)):
+	case !a.lastBatchFits():
 		return "its last batch is not where it ends"
 	case len(a.HashPoints) > MaxAdoptedHashPoints:
 		return "it has too many hash points"
 	}
 	before := a.Start - 1
 	for _, c := range a.HashPoints {
-		if c.Offset <= before || c.Offset > a.End || c.Sequence != partlog.Adopted(c.Offset).Sequence || c.Offset == a.End && c.Hash != a.Hash {
+		inOrder := c.Offset > before && c.Offset <= a.End
+		contradictsEnd := c.Offset == a.End && c.Hash != a.Hash
+		if !inOrder || contradictsEnd || c.Sequence != partlog.Adopted(c.Offset).Sequence {
 			return "its hash points are not in order"
 		}
 		before = c.Offset
 	}
 	return ""
+}
+
+// lastBatchFits reports whether the last batch, if there is one, ends where the partition ends and has the sequence of its offset.
+func (a *AdoptedPartition) lastBatchFits() bool {
+	if a.Last.Count <= 0 {
+		return a.Last.Count == 0
+	}
+	return a.Last.Base >= 0 && a.Last.End() == a.End && a.Last.EpochSequence() == partlog.Adopted(a.Last.Base)
 }
 
 func (c *Catalog) reserveTopic(a *ReserveTopic) Result {
@@ -215,7 +225,8 @@ func (c *Catalog) adoptTopic(a *AdoptTopic, clockMs int64) Result {
 	if n, ok := c.names.reserved.names[a.Topic]; !ok || n != a.Name {
 		return rejected(CodeNotReserved, "topic id %d is not reserved for %q", a.Topic, a.Name)
 	}
-	if a.Adopted == nil || len(a.Adopted.Sources) == 0 || len(a.Adopted.Partitions) == 0 || len(a.Adopted.Partitions) > MaxPartitions || a.Groups < 1 {
+	hasSource := a.Adopted != nil && len(a.Adopted.Sources) > 0
+	if !hasSource || len(a.Adopted.Partitions) == 0 || len(a.Adopted.Partitions) > MaxPartitions || a.Groups < 1 {
 		return rejected(kerr.InvalidRequest.Code, "an adopted topic has a source broker and 1 to %d partitions", MaxPartitions)
 	}
 	if a.Adopted.Transactions && c.FeatureLevel < TransactionLevel {
@@ -287,7 +298,9 @@ func openPartition(o *Open, tp TP, recovery int16) *Partition {
 		return p
 	}
 	p.setEnd(partlog.Position{Offset: a.End, Next: partlog.Adopted(a.End), Hash: a.Hash})
-	p.LogStart, p.LastBatch, p.HashPoints = a.Start, a.Last, slices.Clone(a.HashPoints)
+	p.LogStart = a.Start
+	p.LastBatch = a.Last
+	p.HashPoints = slices.Clone(a.HashPoints)
 	p.forgotProducers = true // earlier producers are unknown: as in Kafka, they may continue with any sequence
 	if recovery > 0 {
 		p.recover(recovery)

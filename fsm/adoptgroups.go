@@ -106,13 +106,16 @@ func (a *AdoptGroups) size() int {
 // InParts moves the offsets and group configs into parts of about the given size. It returns nil if they fit one part.
 func (a *AdoptTopic) InParts(bytes int) (parts []*AdoptGroups) {
 	var part *AdoptGroups
-	room, whole := 0, 0
+	room := 0
+	whole := 0
 	take := func(more *AdoptGroups) {
 		if room <= 0 {
-			part, room = &AdoptGroups{Topic: a.Topic}, bytes
+			part = &AdoptGroups{Topic: a.Topic}
+			room = bytes
 			parts = append(parts, part)
 		}
-		part.Offsets, part.Configs = append(part.Offsets, more.Offsets...), append(part.Configs, more.Configs...)
+		part.Offsets = append(part.Offsets, more.Offsets...)
+		part.Configs = append(part.Configs, more.Configs...)
 		room -= more.size()
 	}
 	slices.SortStableFunc(a.Offsets, func(x, y AdoptedOffset) int { return slices.Compare(x.Group, y.Group) })
@@ -124,7 +127,8 @@ func (a *AdoptTopic) InParts(bytes int) (parts []*AdoptGroups) {
 			continue
 		}
 		last := &part.Offsets[len(part.Offsets)-1]
-		last.Offsets, room = append(last.Offsets, one), room-48-2*len(o.Metadata)
+		last.Offsets = append(last.Offsets, one)
+		room -= 48 + 2*len(o.Metadata)
 	}
 	for _, c := range a.GroupConfigs {
 		take(&AdoptGroups{Configs: []consumers.GroupConfig{c}})
@@ -132,6 +136,7 @@ func (a *AdoptTopic) InParts(bytes int) (parts []*AdoptGroups) {
 	if len(parts) <= 1 && whole <= bytes {
 		return nil
 	}
-	a.Offsets, a.GroupConfigs = nil, nil
+	a.Offsets = nil
+	a.GroupConfigs = nil
 	return parts
 }

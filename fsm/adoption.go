@@ -66,7 +66,8 @@ func (c *Catalog) noteBrokerTopics(index uint64, a *NoteBrokerTopics) Result {
 	if c.FeatureLevel < WitnessLevel {
 		return belowWitnessLevel()
 	}
-	c.Adoption.Done, c.Version = true, index
+	c.Adoption.Done = true
+	c.Version = index
 	c.setWaiting(slices.Compact(slices.Sorted(slices.Values(a.Waiting))))
 	return Result{}
 }

@@ -247,7 +247,8 @@ func (c *Catalog) apply(index uint64, clockMs int64, args any) Result {
 	case *ReassignTopic:
 		r = c.reassignTopic(a)
 	case *AllocateProducers:
-		r, changed = c.allocateProducers(a), false
+		r = c.allocateProducers(a)
+		changed = false
 	case *AssignCoordinators:
 		changed = c.assignCoordinators(a)
 	case *TakeRebuild:
@@ -267,11 +268,14 @@ func (c *Catalog) apply(index uint64, clockMs int64, args any) Result {
 	case *ReplaceDefaults:
 		r = c.replaceDefaults(a.Defaults)
 	case *ReserveTopic:
-		r, changed = c.reserveTopic(a), false
+		r = c.reserveTopic(a)
+		changed = false
 	case *BackupNotes:
-		r, changed = c.noteBackup(*a), false
+		r = c.noteBackup(*a)
+		changed = false
 	case *AdoptGroups:
-		r, changed = c.bufferAdoptedGroups(a), false
+		r = c.bufferAdoptedGroups(a)
+		changed = false
 	case *AdoptTopic:
 		r = c.adoptTopic(a, clockMs)
 	default:

@@ -46,7 +46,8 @@ func (c *Catalog) noteTransactionalIDs(index uint64, a *txnids.AdoptTransactiona
 	for _, id := range a.IDs {
 		c.skipProducerID(id.Producer)
 	}
-	c.Adoption.Transactional, c.Version = true, index
+	c.Adoption.Transactional = true
+	c.Version = index
 }
 
 // CompletedBelow returns the lowest number of a transaction that is not completed. The group must have the catalog.
@@ -61,7 +62,10 @@ func (c *Catalog) HasOpened(tp TP) bool {
 // and do not notice that a topic was recreated. The deleted topic's name is no longer known, so any newer recreated topic is
 // accepted: the producer could have added it anyway.
 func (c *Catalog) ReplacesIn(t *txnids.TransactionalID, tp TP) bool {
-	if t == nil || t.State != txnids.TransactionOpen || c.FeatureLevel < MajorityLevel || !c.HasPartition(tp) || !c.Topics[tp.Topic].Recreated {
+	if t == nil || t.State != txnids.TransactionOpen {
+		return false
+	}
+	if c.FeatureLevel < MajorityLevel || !c.HasPartition(tp) || !c.Topics[tp.Topic].Recreated {
 		return false
 	}
 	return slices.ContainsFunc(t.Partitions, func(old TP) bool {

@@ -45,7 +45,8 @@ func (g *Group) config(a *Config) Result {
 		return Result{}
 	}
 	o := *old
-	o.Config, o.Revision = a.Config, a.Revision
+	o.Config = a.Config
+	o.Revision = a.Revision
 	g.Topics[a.Topic] = &o
 	return Result{Open: &o}
 }

@@ -50,7 +50,11 @@ func (c *Catalog) IsCoordinator(slot int, epoch, proposalNumber int64) bool {
 	if c.FeatureLevel >= CoordinatorLevel {
 		return c.IsCurrentTerm(uint64(epoch))
 	}
-	if slot < 0 || slot >= len(c.Coordinators) || epoch == 0 || c.Coordinators[slot].Epoch != epoch || proposalNumber < c.counters.proposalNumbers[slot] {
+	if slot < 0 || slot >= len(c.Coordinators) {
+		return false
+	}
+	coordinates := epoch != 0 && c.Coordinators[slot].Epoch == epoch
+	if !coordinates || proposalNumber < c.counters.proposalNumbers[slot] {
 		return false
 	}
 	c.counters.proposalNumbers[slot] = proposalNumber

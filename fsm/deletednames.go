@@ -18,7 +18,8 @@ func (c *Catalog) noteDeletedName(name string) {
 		return
 	}
 	c.names.deleted = slices.DeleteFunc(c.names.deleted, func(n string) bool { return n == name })
-	if c.names.deleted = append(c.names.deleted, name); len(c.names.deleted) > MaxDeletedNames {
+	c.names.deleted = append(c.names.deleted, name)
+	if len(c.names.deleted) > MaxDeletedNames {
 		c.forgetDeleted(c.names.deleted[0])
 		c.names.deleted = slices.Delete(c.names.deleted, 0, 1)
 	}

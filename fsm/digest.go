@@ -115,7 +115,8 @@ func (g *Group) DifferenceFrom(right *Group) Difference {
 	d := Difference{Topics: make(map[uint64]string)}
 	for tp, p := range g.Partitions {
 		r := right.Partitions[tp]
-		if p.NextOffset > 0 && (r == nil || r.NextOffset != p.NextOffset || r.Hash != p.Hash || r.LogStart < p.LogStart) {
+		sameEnd := r != nil && r.NextOffset == p.NextOffset && r.Hash == p.Hash
+		if p.NextOffset > 0 && (!sameEnd || r.LogStart < p.LogStart) {
 			d.Partitions = append(d.Partitions, tp)
 		}
 	}
@@ -156,7 +157,9 @@ func (g *Group) ContradictedBy(later *Group) (contradicted []TP) {
 		}
 
 		i, found := slices.BinarySearchFunc(l.HashPoints, p.NextOffset, compareOffset)
-		if l.NextOffset < p.NextOffset || l.NextOffset == p.NextOffset && l.Hash != p.Hash || found && l.HashPoints[i].Hash != p.Hash {
+		endDiffers := l.NextOffset == p.NextOffset && l.Hash != p.Hash
+		pointDiffers := found && l.HashPoints[i].Hash != p.Hash
+		if l.NextOffset < p.NextOffset || endDiffers || pointDiffers {
 			contradicted = append(contradicted, tp)
 		}
 	}

@@ -120,7 +120,8 @@ func (c *Catalog) raiseFeatureLevel(a *RaiseFeatureLevel) (Result, bool) {
 	}
 	c.Adoption.Done = c.Adoption.Done || a.Level >= WitnessLevel && len(c.Topics) > 0 // upgrades must not stall clients
 	c.Adoption.Upgraded = a.Level >= WitnessLevel && c.Upgraded()
-	c.FeatureLevel, c.TopicSeed = a.Level, seed
+	c.FeatureLevel = a.Level
+	c.TopicSeed = seed
 	if a.Level >= MajorityLevel && c.HashKey == "" {
 		c.HashKey = a.HashKey
 	}

@@ -198,7 +198,8 @@ func (g *Group) applyEntry(term, index uint64, data []byte, items *[]Item) ([]Re
 			return nil, fmt.Errorf("group %d index %d command %d: %w", g.ID, index, i, err)
 		}
 	}
-	g.Index, g.Growth = index, 0
+	g.Index = index
+	g.Growth = 0
 	g.ClockMs += int64(min(elapsed, MaxElapsedMs))
 	if g.Catalog != nil {
 		g.Catalog.entry = entry{term, g.StateEpoch()}
@@ -207,7 +208,8 @@ func (g *Group) applyEntry(term, index uint64, data []byte, items *[]Item) ([]Re
 	for i, c := range cmds {
 		at := LogPosition{Index: index, Nth: i}
 		r := g.apply(term, decoded[i], gains{g, at, items})
-		r.At, r.Kind = at, c.Kind
+		r.At = at
+		r.Kind = c.Kind
 		results = append(results, r)
 		if !c.Kind.OfPartition() {
 			g.Growth += memoryPerCommandByte*len(c.Body) + partitionMemory*len(r.Partitions)

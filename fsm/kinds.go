@@ -115,7 +115,8 @@ const (
 // groups, as a client's request about a transaction may. Such commands are committed in the order in
 // which they were proposed.
 func (k Kind) OfConsumerGroup() bool {
-	return k >= KindCommitOffsets && k <= KindReplaceMember || k >= KindUpdateMembers && k <= KindAlterShareOffsets ||
+	return k >= KindCommitOffsets && k <= KindReplaceMember ||
+		k >= KindUpdateMembers && k <= KindAlterShareOffsets ||
 		k >= KindInitProducer && k <= KindDecideTransaction
 }
 

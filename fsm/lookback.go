@@ -190,7 +190,8 @@ func (p *lookbackPartition) expect(replayed *Partition, senders []kafkawire.Send
 			replayed.forgetProducer(s.ID)
 		case !p.uncertain && !known:
 			before := p.earliest[s.ID]
-			before.Sequence, before.Count = addSequence(before.Sequence, -1), 1
+			before.Sequence = addSequence(before.Sequence, -1)
+			before.Count = 1
 			replayed.judge(before, 0, 0)
 		}
 	}

@@ -53,7 +53,9 @@ func (c *Catalog) Loss(tp TP) (Loss, bool) {
 }
 
 func (c *Catalog) acceptLoss(l Loss) Result {
-	switch t, n := c.Topics[l.TP.Topic], c.Nodes[l.Node]; {
+	t := c.Topics[l.TP.Topic]
+	n := c.Nodes[l.Node]
+	switch {
 	case c.FeatureLevel < MajorityLevel:
 		return rejected(kerr.InvalidRequest.Code, "accepting a loss needs feature level %d, and the cluster has %d", MajorityLevel, c.FeatureLevel)
 	case t == nil || t.State == TopicDeleting || l.TP.Partition < 0 || l.TP.Partition >= t.Opened:

@@ -46,7 +46,14 @@ func (n *CatalogNode) BelongsInGroups() bool { return n.State == NodeMember || n
 // Returns reports whether the node is about to take the place of a member: it replaces one, or a founder's removal was cancelled.
 func (n *CatalogNode) Returns() bool {
 	replaces := n.PreviousIncarnation != "" && !n.Additional
-	return n.State == NodeAwaited && replaces || n.State == NodeJoining && (replaces || !n.JoinedLater)
+	switch n.State {
+	case NodeAwaited:
+		return replaces
+	case NodeJoining:
+		return replaces || !n.JoinedLater
+	default:
+		return false
+	}
 }
 
 // AddNode adds a node: the next new incarnation with that id may join.
@@ -114,7 +121,8 @@ func (c *Catalog) applyMembers(index uint64, args any) (Result, bool) {
 func (c *Catalog) changingNode(id int32) *CatalogNode {
 	var found *CatalogNode
 	for _, n := range c.Nodes {
-		if n.ID != id && (n.State == NodeJoining || n.State == NodeLeaving) && (found == nil || n.ID < found.ID) {
+		changing := n.State == NodeJoining || n.State == NodeLeaving
+		if n.ID != id && changing && (found == nil || n.ID < found.ID) {
 			found = n
 		}
 	}
@@ -127,7 +135,9 @@ func (c *Catalog) setNode(n CatalogNode) {
 }
 
 func (c *Catalog) setState(n CatalogNode, state NodeState, replace bool, index uint64) {
-	n.State, n.Replace, n.StateIndex = state, replace, index
+	n.State = state
+	n.Replace = replace
+	n.StateIndex = index
 	c.setNode(n)
 }
 
@@ -250,8 +260,15 @@ func (c *Catalog) nodeJoined(index uint64, a *NodeJoined) (Result, bool) {
 func (c *Catalog) registerNode(index uint64, a *CatalogNode) (Result, bool) {
 	old := c.Nodes[a.ID]
 	n := *a
-	n.State, n.JoinedLater, n.PreviousIncarnation, n.Replace, n.StateIndex = NodeMember, false, "", false, 0
-	n.Excused, n.ExcuseIndex, n.Drained, n.Additional = false, 0, false, old != nil && old.Additional
+	n.State = NodeMember
+	n.JoinedLater = false
+	n.PreviousIncarnation = ""
+	n.Replace = false
+	n.StateIndex = 0
+	n.Excused = false
+	n.ExcuseIndex = 0
+	n.Drained = false
+	n.Additional = old != nil && old.Additional
 	if why := c.RoleRefusal(a); why != "" {
 		return rejected(kerr.InvalidRequest.Code, "%s", why), false
 	}
@@ -264,14 +281,23 @@ func (c *Catalog) registerNode(index uint64, a *CatalogNode) (Result, bool) {
 		if other := c.JoinsAfter(a.ID); other != nil {
 			return rejected(kerr.InvalidRequest.Code, "node %d is %s: this one is let in after that", other.ID, other.State), false
 		}
-		n.State, n.JoinedLater, n.PreviousIncarnation, n.StateIndex = NodeJoining, true, old.PreviousIncarnation, index
+		n.State = NodeJoining
+		n.JoinedLater = true
+		n.PreviousIncarnation = old.PreviousIncarnation
+		n.StateIndex = index
 	case old.Incarnation != a.Incarnation:
 		return rejected(kerr.InvalidRequest.Code, "node %d is registered with incarnation %s", a.ID, old.Incarnation), false
 	case old.Rack == n.Rack && old.Admin == n.Admin && old.Raft == n.Raft && maps.Equal(old.Listeners, n.Listeners):
 		return Result{}, false
 	default:
-		n.State, n.JoinedLater, n.PreviousIncarnation, n.Replace, n.StateIndex = old.State, old.JoinedLater, old.PreviousIncarnation, old.Replace, old.StateIndex
-		n.Excused, n.ExcuseIndex, n.Drained = old.Excused, old.ExcuseIndex, old.Drained
+		n.State = old.State
+		n.JoinedLater = old.JoinedLater
+		n.PreviousIncarnation = old.PreviousIncarnation
+		n.Replace = old.Replace
+		n.StateIndex = old.StateIndex
+		n.Excused = old.Excused
+		n.ExcuseIndex = old.ExcuseIndex
+		n.Drained = old.Drained
 	}
 	c.setNode(n)
 	if n.State == NodeJoining {

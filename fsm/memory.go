@@ -90,6 +90,7 @@ func (m *Memory) addTopic(name string, config map[string]string, adopted *Adopte
 func (g *Group) DropCoordinatorState() {
 	g.SharePartitions = make(sharestate.SharePartitions)
 	if c := g.Catalog; c != nil && c.FeatureLevel >= CoordinatorLevel {
-		c.Consumers, c.Transactions = consumers.New(), txnids.New()
+		c.Consumers = consumers.New()
+		c.Transactions = txnids.New()
 	}
 }

@@ -69,7 +69,8 @@ func decodeMerged(body []byte) (any, error) {
 	if err != nil || len(rest) != 0 || !batch.IsMerged() {
 		return nil, fmt.Errorf("merged append to %s: batch of %d bytes: %w", tp, len(body)-end, ErrCorruptEntry)
 	}
-	a, records := &mergedArgs{tp, body[n:end], batch}, int64(0)
+	a := &mergedArgs{tp, body[n:end], batch}
+	records := int64(0)
 	for i := range a.parts() {
 		count := a.sender(i).Count
 		if count < 1 {

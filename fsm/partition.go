@@ -56,8 +56,10 @@ func newPartition(tp TP, name string, epoch int16) *Partition {
 // clone returns a deep copy.
 func (p *Partition) clone() *Partition {
 	c := *p
-	c.HashPoints, c.Spans = slices.Clone(p.HashPoints), slices.Clone(p.Spans)
-	c.lateStarts, c.transactions = slices.Clone(p.lateStarts), p.transactions.clone()
+	c.HashPoints = slices.Clone(p.HashPoints)
+	c.Spans = slices.Clone(p.Spans)
+	c.lateStarts = slices.Clone(p.lateStarts)
+	c.transactions = p.transactions.clone()
 	c.producers = p.producers.clone()
 	return &c
 }
@@ -68,18 +70,26 @@ func (p *Partition) End() partlog.Position {
 }
 
 func (p *Partition) setEnd(end partlog.Position) {
-	p.NextOffset, p.Epoch, p.Sequence, p.Hash = end.Offset, end.Next.Epoch, end.Next.Sequence, end.Hash
+	p.NextOffset = end.Offset
+	p.Epoch = end.Next.Epoch
+	p.Sequence = end.Next.Sequence
+	p.Hash = end.Hash
 }
 
 // admit validates a client's batch. If the verdict is Appended, the caller must append it.
 func (p *Partition) admit(b kafkawire.Batch, nowMs int64) Result {
 	r := Result{Kind: KindAppend, TP: p.TP, LogStart: p.LogStart}
 	if why := invalidReason(b, false); why != "" {
-		r.Verdict, r.Code, r.Message = Rejected, kerr.InvalidRecord.Code, why
+		r.Verdict = Rejected
+		r.Code = kerr.InvalidRecord.Code
+		r.Message = why
 		return r
 	}
 	part := p.judge(b.Sender(), p.NextOffset, nowMs)
-	if r.Verdict, r.Code, r.BaseOffset = part.Verdict, part.Code, part.BaseOffset; r.Verdict != Rejected {
+	r.Verdict = part.Verdict
+	r.Code = part.Code
+	r.BaseOffset = part.BaseOffset
+	if r.Verdict != Rejected {
 		r.Count = b.Count()
 	}
 	return r

@@ -69,8 +69,15 @@ func (ts *partitionTransactions) findOpen() {
 
 // hasEnded reports whether the partition has applied a transaction's outcome.
 func (ts *partitionTransactions) hasEnded(of partlog.Transaction) bool {
+	if of.Number < ts.completedBelow {
+		return true
+	}
+
 	t := ts.byProducer[of.Producer]
-	return of.Number < ts.completedBelow || t != nil && (t.Number > of.Number || t.Number == of.Number && t.outcome != partlog.Undecided)
+	if t == nil {
+		return false
+	}
+	return t.Number > of.Number || t.Number == of.Number && t.outcome != partlog.Undecided
 }
 
 // refuses says why a transaction's next batch is rejected; code 0 if it is accepted.
@@ -106,10 +113,13 @@ func (p *Partition) appendInTransaction(of partlog.Transaction, b kafkawire.Batc
 	t := ts.entry(of)
 	it := p.End().PlaceIn(of.Writer, t.records, b)
 	if !t.isOpen() {
-		t.client, t.first = b.ProducerID(), it.Base
+		t.client = b.ProducerID()
+		t.first = it.Base
 		ts.open = append(ts.open, t)
 	}
-	t.end, t.records, ts.written = it.End(), addSequence(t.records, it.Count), true
+	t.end = it.End()
+	t.records = addSequence(t.records, it.Count)
+	ts.written = true
 	log.append(p, it)
 }
 
@@ -130,12 +140,14 @@ func (p *Partition) end(of partlog.Transaction, outcome partlog.Outcome, log gai
 
 // writeMarker appends the marker of an open transaction. An outcome that is already recorded wins over the argument.
 func (p *Partition) writeMarker(t *partitionTransaction, outcome partlog.Outcome, log gains) {
-	if t.outcome = cmp.Or(t.outcome, outcome); !t.isOpen() {
+	t.outcome = cmp.Or(t.outcome, outcome)
+	if !t.isOpen() {
 		return
 	}
 	ts := &p.transactions
 	t.marker = p.NextOffset
-	if ts.open = slices.DeleteFunc(ts.open, func(o *partitionTransaction) bool { return o == t }); len(ts.open) == 0 {
+	ts.open = slices.DeleteFunc(ts.open, func(o *partitionTransaction) bool { return o == t })
+	if len(ts.open) == 0 {
 		ts.open = nil
 	}
 	log.append(p, p.End().NewMarker(t.Writer, t.outcome))
@@ -167,10 +179,16 @@ func (p *Partition) truncateTransactions(offset int64) {
 		switch {
 		case t.end <= offset:
 		case t.first >= offset:
-			t.client, t.first, t.end, t.records, t.spoiled = 0, 0, 0, 0, false
+			t.client = 0
+			t.first = 0
+			t.end = 0
+			t.records = 0
+			t.spoiled = false
 		default:
 			removed, known := p.recordsFrom(t.client, offset)
-			t.end, t.records, t.spoiled = offset, addSequence(t.records, -removed), t.spoiled || !known
+			t.end = offset
+			t.records = addSequence(t.records, -removed)
+			t.spoiled = t.spoiled || !known
 		}
 	}
 	ts.findOpen()
@@ -213,7 +231,8 @@ func (p *Partition) HadTransactions() bool { return p.transactions.written }
 // and markers take offsets but none of the applier's sequences, so there is none if both have advanced alike.
 func (p *Partition) NoTransactionsFrom(at partlog.Position) bool {
 	offsets := p.NextOffset - at.Offset
-	if at.Flat || !at.Next.Known || at.Next.Epoch != p.Epoch || offsets < 0 || offsets > math.MaxInt32 {
+	sameEpoch := !at.Flat && at.Next.Known && at.Next.Epoch == p.Epoch
+	if !sameEpoch || offsets < 0 || offsets > math.MaxInt32 {
 		return false
 	}
 	return len(p.transactions.open) == 0 && addSequence(at.Next.Sequence, int32(offsets)) == p.Sequence

@@ -129,7 +129,8 @@ func (c *Catalog) fillSeats(index uint64, id int32) {
 func (c *Catalog) spread(have []uint32, topic uint64, total int32, groups uint32) []uint32 {
 	first := uint32(0)
 	if len(c.Placements) > 0 && groups > 1 {
-		first, groups = 1, groups-1
+		first = 1
+		groups--
 	}
 	out := slices.Clone(have)
 	for n := uint64(len(have)); n < uint64(total); n++ {

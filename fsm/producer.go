@@ -47,7 +47,8 @@ func (pr *producer) check(s kafkawire.Sender, offset int64) PartResult {
 
 // offsetOf returns the offset of the oldest kept batch with these sequences, or −1.
 func (pr *producer) offsetOf(s kafkawire.Sender) int64 {
-	offset, first := int64(-1), addSequence(pr.lastSeq, 1)
+	offset := int64(-1)
+	first := addSequence(pr.lastSeq, 1)
 	for i := pr.kept - 1; i >= 0; i-- {
 		first = addSequence(first, -pr.counts[i])
 		if first == s.Sequence && pr.counts[i] == s.Count {
@@ -69,7 +70,8 @@ func (pr *producer) note(s kafkawire.Sender, offset int64) {
 		pr.kept--
 	}
 
-	pr.offsets[pr.kept], pr.counts[pr.kept] = offset, s.Count
+	pr.offsets[pr.kept] = offset
+	pr.counts[pr.kept] = s.Count
 	pr.kept++
 	pr.lastSeq = addSequence(s.Sequence, s.Count-1)
 }
@@ -80,7 +82,8 @@ func (pr *producer) truncate(offset int64) bool {
 	for pr.kept > 0 && pr.offsets[pr.kept-1] >= offset {
 		pr.kept--
 		pr.lastSeq = addSequence(pr.lastSeq, -pr.counts[pr.kept])
-		pr.offsets[pr.kept], pr.counts[pr.kept] = 0, 0
+		pr.offsets[pr.kept] = 0
+		pr.counts[pr.kept] = 0
 	}
 	return pr.kept > 0 || pr.maxDropped < offset
 }

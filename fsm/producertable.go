@@ -83,7 +83,8 @@ func (t *producerTable) use(n rowNumber, nowMs int64) {
 
 // remove removes a known producer. The last row takes its place.
 func (t *producerTable) remove(id int64) {
-	n, last := t.byID[id], rowNumber(len(t.rows))
+	n := t.byID[id]
+	last := rowNumber(len(t.rows))
 	r := t.row(n)
 	t.link(r.newer, r.older)
 	delete(t.byID, id)
@@ -112,7 +113,8 @@ func (t *producerTable) shrink() {
 
 func (t *producerTable) clone() producerTable {
 	c := *t
-	c.rows, c.byID = slices.Clone(t.rows), maps.Clone(t.byID)
+	c.rows = slices.Clone(t.rows)
+	c.byID = maps.Clone(t.byID)
 	return c
 }
 

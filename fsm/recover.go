@@ -136,18 +136,22 @@ func (c *Catalog) reconcile(r *Reconciliation, clockMs int64) {
 // putTopic adds or replaces a topic. It skips one that would contradict the catalog.
 func (c *Catalog) putTopic(t CatalogTopic, clockMs int64) {
 	old := c.Topics[t.ID]
-	if t.ID == 0 || t.ID >= c.counters.nextTopic || c.TopicByName(t.Name) != old || old != nil && len(t.Groups) < len(old.Groups) {
+	allocated := t.ID != 0 && t.ID < c.counters.nextTopic
+	shrinks := old != nil && len(t.Groups) < len(old.Groups)
+	if !allocated || shrinks || c.TopicByName(t.Name) != old {
 		return
 	}
 	if old != nil {
-		t.Adopted, t.KnownAs = old.Adopted, old.KnownAs
+		t.Adopted = old.Adopted
+		t.KnownAs = old.KnownAs
 	} else {
 		t.EpochOffset = c.epochOffset(t.Name, 0)
 	}
 
 	t.State = TopicLive
 	if int(t.Opened) != len(t.Groups) {
-		t.State, t.Opened = TopicOpening, min(max(t.Opened, 0), int32(len(t.Groups)))
+		t.State = TopicOpening
+		t.Opened = min(max(t.Opened, 0), int32(len(t.Groups)))
 	}
 	c.Topics[t.ID] = &t
 	c.names.ids[t.Name] = t.ID
@@ -165,7 +169,8 @@ func (c *Catalog) putTopic(t CatalogTopic, clockMs int64) {
 func (r *Reconciliation) belowEnds(losses []Loss) (kept []Loss) {
 	for _, l := range losses {
 		if end, known := r.end(l.TP); known && l.To > end {
-			if l.To = end; l.From >= end {
+			l.To = end
+			if l.From >= end {
 				continue
 			}
 		}

@@ -172,10 +172,13 @@ func (p *RecoveryPlan) keep(s survivor, t *CatalogTopic) {
 	p.notePartitions(s, t)
 
 	listed := s.catalog.Topics[t.ID]
-	if listed != nil {
-		t.Adopted, t.KnownAs = nil, nil // the catalog keeps its own
+	if listed != nil { // the catalog keeps its own
+		t.Adopted = nil
+		t.KnownAs = nil
 	}
-	if listed == nil || len(listed.Groups) != len(t.Groups) || listed.Opened != t.Opened || listed.Revision != t.Revision || listed.Configured != t.Configured {
+	samePartitions := listed != nil && len(listed.Groups) == len(t.Groups) && listed.Opened == t.Opened
+	sameConfig := listed != nil && listed.Revision == t.Revision && listed.Configured == t.Configured
+	if !samePartitions || !sameConfig {
 		p.Catalog.Changed = append(p.Catalog.Changed, *t)
 	}
 }
@@ -242,16 +245,20 @@ func (s survivor) newestState(id uint64) *CatalogTopic {
 		t = *listed
 	}
 
-	listed, total := len(t.Groups), int32(len(t.Groups))
+	listed := len(t.Groups)
+	total := int32(len(t.Groups))
 	for _, g := range s.groups {
 		o := g.State.Topics[id]
 		if o == nil {
 			continue
 		}
 		if t.Name == "" || o.Revision > t.Revision {
-			t.Config, t.Revision = o.Config, o.Revision
+			t.Config = o.Config
+			t.Revision = o.Revision
 		}
-		t.Name, t.Adopted, t.Recreated = o.Name, cmp.Or(t.Adopted, o.Adopted), t.Recreated || o.Recreated
+		t.Name = o.Name
+		t.Adopted = cmp.Or(t.Adopted, o.Adopted)
+		t.Recreated = t.Recreated || o.Recreated
 		total = max(total, o.Total)
 	}
 

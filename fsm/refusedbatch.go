@@ -37,7 +37,8 @@ func (g *Group) refusedBatch(a *RefusedBatch) Result {
 	if !ok {
 		return g.notOpen(a.TP)
 	}
-	if a.Producer >= 0 && a.Epoch >= 0 && a.Count > 0 && p.AwaitsFirstBatch(a.Producer) && p.mayBegin(a.Producer, a.Epoch, a.Sequence) {
+	valid := a.Producer >= 0 && a.Epoch >= 0 && a.Count > 0
+	if valid && p.AwaitsFirstBatch(a.Producer) && p.mayBegin(a.Producer, a.Epoch, a.Sequence) {
 		p.dropLateStart(a.Producer)
 		p.lateStarts = append(p.lateStarts, lateStart{a.Producer, a.Epoch, addSequence(a.Sequence, a.Count)})
 	}
@@ -58,7 +59,8 @@ func (p *Partition) mayBegin(id int64, epoch int16, sequence int32) bool {
 }
 
 func (p *Partition) dropLateStart(id int64) {
-	if p.lateStarts = slices.DeleteFunc(p.lateStarts, func(s lateStart) bool { return s.producer == id }); len(p.lateStarts) == 0 {
+	p.lateStarts = slices.DeleteFunc(p.lateStarts, func(s lateStart) bool { return s.producer == id })
+	if len(p.lateStarts) == 0 {
 		p.lateStarts = nil
 	}
 }

@@ -181,7 +181,8 @@ func (g *Group) decodeFlags(r *stateReader, version byte) {
 	case version >= spansStateVersion:
 		flags = r.Number("keeps spans", 1)
 	}
-	g.KeepsSpans, g.ProtectsProducers = flags&1 != 0, flags&2 != 0
+	g.KeepsSpans = flags&1 != 0
+	g.ProtectsProducers = flags&2 != 0
 }
 
 func (g *Group) decodeTopics(r *stateReader) {
@@ -318,15 +319,9 @@ func (c *Catalog) state() *catalogState {
 
 func (s *catalogState) catalog(r *stateReader) *Catalog {
 	c := newCatalog()
-	c.Version, c.counters.nextTopic, c.counters.nextProducer = s.Version, s.NextTopic, s.NextProducer
-	c.Coordinators, c.counters.coordinatorEpoch = s.Coordinators, s.CoordinatorEpoch
-	for slot, number := range s.ProposalNumbers {
-		if slot < 0 || slot >= CoordinatorSlots || number <= 0 {
-			r.Fail("proposal number %d of coordinator slot %d", number, slot)
-			continue
-		}
-		c.counters.proposalNumbers[slot] = number
-	}
+	c.Version = s.Version
+	c.Coordinators = s.Coordinators
+	c.decodeCounters(r, s)
 	for i := range s.Nodes {
 		c.Nodes[s.Nodes[i].ID] = &s.Nodes[i]
 	}
@@ -335,21 +330,28 @@ func (s *catalogState) catalog(r *stateReader) *Catalog {
 		if t.ID >= c.counters.nextTopic {
 			r.Fail("topic %d, but the next one is %d", t.ID, c.counters.nextTopic)
 		}
-		c.Topics[t.ID], c.names.ids[t.Name] = t, t.ID
+		c.Topics[t.ID] = t
+		c.names.ids[t.Name] = t.ID
 	}
 	for _, l := range s.Rebuilds {
 		c.Rebuilds[l.Topic] = l.Node
 	}
 	c.decodePlacements(r, s.Placements)
 	c.decodeLost(r, s.Lost, s.FeatureLevel)
-	if c.names.deleted = s.DeletedNames; len(c.names.deleted) > MaxDeletedNames {
+	c.names.deleted = s.DeletedNames
+	if len(c.names.deleted) > MaxDeletedNames {
 		r.Fail("%d names of deleted topics", len(c.names.deleted))
 	}
-	c.FeatureLevel, c.TopicSeed, c.Adoption, c.Defaults = s.FeatureLevel, s.TopicSeed, s.Adoption, s.Defaults
-	if c.HashKey = s.HashKey; c.HashKey != "" && c.FeatureLevel < MajorityLevel {
+	c.FeatureLevel = s.FeatureLevel
+	c.TopicSeed = s.TopicSeed
+	c.Adoption = s.Adoption
+	c.Defaults = s.Defaults
+	c.HashKey = s.HashKey
+	if c.HashKey != "" && c.FeatureLevel < MajorityLevel {
 		r.Fail("a key for hashes at feature level %d", c.FeatureLevel)
 	}
-	if c.Backup = s.Backup; c.Backup != (BackupNotes{}) && c.FeatureLevel < BackupLevel {
+	c.Backup = s.Backup
+	if c.Backup != (BackupNotes{}) && c.FeatureLevel < BackupLevel {
 		r.Fail("notes of the backup at feature level %d", c.FeatureLevel)
 	}
 	if c.FeatureLevel < 0 || c.FeatureLevel > FeatureLevel || (c.FeatureLevel > 0) != (c.TopicSeed != 0) || c.TopicSeed > maxTopicSeed {
@@ -370,6 +372,19 @@ func (s *catalogState) catalog(r *stateReader) *Catalog {
 		r.Fail("%d coordinator slots", n)
 	}
 	return c
+}
+
+func (c *Catalog) decodeCounters(r *stateReader, s *catalogState) {
+	c.counters.nextTopic = s.NextTopic
+	c.counters.nextProducer = s.NextProducer
+	c.counters.coordinatorEpoch = s.CoordinatorEpoch
+	for slot, number := range s.ProposalNumbers {
+		if slot < 0 || slot >= CoordinatorSlots || number <= 0 {
+			r.Fail("proposal number %d of coordinator slot %d", number, slot)
+			continue
+		}
+		c.counters.proposalNumbers[slot] = number
+	}
 }
 
 func (c *Catalog) decodeReservations(r *stateReader, s *catalogState) {

@@ -94,8 +94,10 @@ func (p *Partition) addToSpans(it partlog.Item, nowMs int64) {
 
 // join extends a span by the one that follows it.
 func (s *Span) join(next Span) {
-	s.End, s.Bytes = next.End, s.Bytes+next.Bytes
-	s.NewestMs, s.UntimedMs = max(s.NewestMs, next.NewestMs), max(s.UntimedMs, next.UntimedMs)
+	s.End = next.End
+	s.Bytes += next.Bytes
+	s.NewestMs = max(s.NewestMs, next.NewestMs)
+	s.UntimedMs = max(s.UntimedMs, next.UntimedMs)
 }
 
 // spanLimits returns the size and the duration at which a span is full.
@@ -119,15 +121,18 @@ func (p *Partition) lastSpanTakes(next Span, nowMs int64) bool {
 // joinSmallestSpans joins the two neighbours that together are least full.
 func (p *Partition) joinSmallestSpans(nowMs int64) {
 	bytes, ms := p.spanLimits(nowMs)
-	best, least := 0, int64(math.MaxInt64)
+	best := 0
+	least := int64(math.MaxInt64)
 	for i := 0; i+2 < len(p.Spans); i++ {
-		a, b := &p.Spans[i], &p.Spans[i+1]
+		a := &p.Spans[i]
+		b := &p.Spans[i+1]
 		full := max((a.Bytes+b.Bytes)/(bytes/100), (p.Spans[i+2].BeganMs-a.BeganMs)/(ms/100)) // in percent
 		if a.IsGap() || b.IsGap() {
 			full = math.MaxInt64 - 1 // only if there is no other pair
 		}
 		if full < least && !a.Unread {
-			best, least = i, full
+			best = i
+			least = full
 		}
 	}
 	p.Spans[best].join(p.Spans[best+1])
@@ -136,7 +141,8 @@ func (p *Partition) joinSmallestSpans(nowMs int64) {
 
 // dropSpansBelow drops the spans that have no record at or above start.
 func (p *Partition) dropSpansBelow(start int64) {
-	if p.Spans = slices.DeleteFunc(p.Spans, func(s Span) bool { return s.End <= start }); len(p.Spans) == 0 {
+	p.Spans = slices.DeleteFunc(p.Spans, func(s Span) bool { return s.End <= start })
+	if len(p.Spans) == 0 {
 		p.Spans = nil
 	}
 }
@@ -149,7 +155,8 @@ func (p *Partition) truncateSpans() {
 		return
 	}
 	if s := &p.Spans[i]; s.End > p.NextOffset {
-		s.End, s.Bytes = p.NextOffset, 0
+		s.End = p.NextOffset
+		s.Bytes = 0
 	}
 	p.Spans = p.Spans[:i+1]
 	p.dropSpansBelow(p.LogStart)
@@ -171,17 +178,20 @@ func (p *Partition) appendSpans(b []byte, nowMs int64) []byte {
 }
 
 func (r *stateReader) spans(p *Partition, nowMs int64) {
-	n, from := r.Count("spans", minSpanSize), p.LogStart
+	n := r.Count("spans", minSpanSize)
+	from := p.LogStart
 	for i := 0; i < min(n, maxSpans) && r.Err == nil; i++ {
 		s := Span{End: from + int64(r.Number("offsets of a span", uint64(p.NextOffset-from))), Unread: r.Number("unread span", 1) == 1}
-		s.Bytes, s.FirstMs = int64(r.Number("bytes of a span", math.MaxInt64/(2*maxSpans))), r.Int63("first timestamp of a span")
+		s.Bytes = int64(r.Number("bytes of a span", math.MaxInt64/(2*maxSpans)))
+		s.FirstMs = r.Int63("first timestamp of a span")
 		s.NewestMs = s.FirstMs + int64(r.Number("newest timestamp of a span", uint64(math.MaxInt64-s.FirstMs)))
 		s.BeganMs = nowMs - int64(r.Number("age of a span", uint64(nowMs)))
 		s.UntimedMs = int64(r.Number("untimed batch of a span", uint64(nowMs)+1))
 		if s.End == from || s.Unread && i > 0 {
 			r.Fail("span %d of %s is empty, or unread and not the first", i, p.TP)
 		}
-		p.Spans, from = append(p.Spans, s), s.End
+		p.Spans = append(p.Spans, s)
+		from = s.End
 	}
 	if n > maxSpans || from != p.NextOffset {
 		r.Fail("the %d spans of %s end at %d, the log at %d", n, p.TP, from, p.NextOffset)

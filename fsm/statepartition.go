@@ -56,7 +56,8 @@ func (p *Partition) appendTo(b []byte, nowMs int64) []byte {
 		before = c.Offset
 	}
 	flags := codec.Flag(p.forgotProducers) | codec.Flag(p.expiredBelow > 0)<<1 | codec.Flag(len(p.lateStarts) > 0)*lateStartsFlag | codec.Flag(p.transactions.any())*transactionsFlag
-	if b = append(b, flags); p.expiredBelow > 0 {
+	b = append(b, flags)
+	if p.expiredBelow > 0 {
 		b = binary.AppendUvarint(b, p.expiredBelow)
 	}
 	b = p.appendTransactions(p.appendLateStarts(b))
@@ -111,7 +112,8 @@ func (r *stateReader) partition(nowMs int64, protectsProducers bool) *Partition 
 }
 
 func (r *stateReader) lastBatch(l *partlog.Header) bool {
-	if l.Count = r.Int31("last batch"); l.Count == 0 {
+	l.Count = r.Int31("last batch")
+	if l.Count == 0 {
 		return false
 	}
 	l.Base = r.Int62("base of the last batch")
@@ -126,8 +128,10 @@ func (r *stateReader) producers(p *Partition, nowMs int64) {
 	if flags&4 != 0 {
 		r.Fail("%s has unknown flags", p.TP)
 	}
-	if p.forgotProducers = flags&1 != 0; flags&2 != 0 {
-		if p.expiredBelow = r.Number("expired producers", 1<<63); p.expiredBelow == 0 {
+	p.forgotProducers = flags&1 != 0
+	if flags&2 != 0 {
+		p.expiredBelow = r.Number("expired producers", 1<<63)
+		if p.expiredBelow == 0 {
 			r.Fail("%s has expired producers without an id", p.TP)
 		}
 	}

@@ -51,15 +51,20 @@ func (p *Partition) appendTransactions(b []byte) []byte {
 }
 
 func (r *stateReader) transactions(p *Partition) {
-	ts, end := &p.transactions, uint64(p.NextOffset)
-	ts.completedBelow, ts.written = uint64(r.Int63("lowest unended transaction")), r.Number("written transactions", 1) == 1
-	p.LastBatch.Producer, p.LastBatch.Outcome = r.Int63("producer of the last batch"), partlog.ReadOutcome(&r.Reader)
+	ts := &p.transactions
+	end := uint64(p.NextOffset)
+	ts.completedBelow = uint64(r.Int63("lowest unended transaction"))
+	ts.written = r.Number("written transactions", 1) == 1
+	p.LastBatch.Producer = r.Int63("producer of the last batch")
+	p.LastBatch.Outcome = partlog.ReadOutcome(&r.Reader)
 	last := int64(0)
 	for range r.Each("transactions", minTransactionSize) {
 		t := &partitionTransaction{Transaction: partlog.ReadTransaction(&r.Reader), outcome: partlog.ReadOutcome(&r.Reader), client: r.Int63("producer id")}
 		t.first = int64(r.Number("first offset of a transaction", end))
 		t.end = t.first + int64(r.Number("offsets of a transaction", end-uint64(t.first)))
-		t.records, t.marker, t.spoiled = r.Int31("records of a transaction"), int64(r.Number("marker", end))-1, r.Number("spoiled", 1) == 1
+		t.records = r.Int31("records of a transaction")
+		t.marker = int64(r.Number("marker", end)) - 1
+		t.spoiled = r.Number("spoiled", 1) == 1
 		if t.Producer <= last {
 			r.Fail("the transactions of %s are not sorted", p.TP)
 		}

@@ -98,17 +98,23 @@ func (g *Group) appendInTransaction(a *appendInTransactionArgs, log gains) Resul
 	b := a.batch
 	code, why := p.transactions.refuses(a.Transaction)
 	if invalid := invalidReason(b, true); invalid != "" {
-		code, why = kerr.InvalidRecord.Code, invalid
+		code = kerr.InvalidRecord.Code
+		why = invalid
 	}
 	if code != 0 {
-		r.Verdict, r.Code, r.Message = Rejected, code, why
+		r.Verdict = Rejected
+		r.Code = code
+		r.Message = why
 		return r
 	}
 	if t := p.transactions.byProducer[a.Producer]; t != nil && t.Number < a.Number {
 		p.writeMarker(t, partlog.Abort, log) // the marker is missing only after a quorum recovery
 	}
 	part := p.judge(b.Sender(), p.NextOffset, g.ClockMs)
-	if r.Verdict, r.Code, r.BaseOffset = part.Verdict, part.Code, part.BaseOffset; r.Verdict != Rejected {
+	r.Verdict = part.Verdict
+	r.Code = part.Code
+	r.BaseOffset = part.BaseOffset
+	if r.Verdict != Rejected {
 		r.Count = b.Count()
 	}
 	if r.Verdict == Appended {

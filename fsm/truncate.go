@@ -158,7 +158,8 @@ func (p *Partition) truncate(a *Truncate, index uint64) {
 	if p.HadTransactions() && a.Offset > p.EpochStart {
 		end.Next.Sequence = a.Sequence
 	}
-	end.Hash, p.EpochStart = a.Hash, epochStart
+	end.Hash = a.Hash
+	p.EpochStart = epochStart
 	p.setEnd(end)
 	p.truncateSpans()
 	p.LastBatch = partlog.Header{}
@@ -168,7 +169,8 @@ func (p *Partition) truncate(a *Truncate, index uint64) {
 	n, _ := slices.BinarySearchFunc(p.HashPoints, a.Offset, compareOffset)
 	p.HashPoints = p.HashPoints[:n]
 	// The bytes since the last hash point are unknown, so add one here.
-	if p.spacing.bytesSince = 0; a.Offset > 0 {
+	p.spacing.bytesSince = 0
+	if a.Offset > 0 {
 		p.addHashPoint()
 	}
 }

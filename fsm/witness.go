@@ -103,7 +103,8 @@ func (c *Catalog) excuseNode(index uint64, a *ExcuseNode) (Result, bool) {
 		return rejected(kerr.InvalidRequest.Code, "node %d has the last broker that the Raft logs wait for: without it no broker would get the records; bring it back", a.ID), false
 	}
 	next := *n
-	next.Excused, next.ExcuseIndex = true, index
+	next.Excused = true
+	next.ExcuseIndex = index
 	c.setNode(next)
 	return Result{}, true
 }
@@ -114,7 +115,8 @@ func (c *Catalog) endExcuse(a *EndExcuse) bool {
 		return false
 	}
 	next := *n
-	next.Excused, next.ExcuseIndex = false, 0
+	next.Excused = false
+	next.ExcuseIndex = 0
 	c.setNode(next)
 	return true
 }

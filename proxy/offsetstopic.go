@@ -31,7 +31,8 @@ func (v *View) Shown(name string) *Topic {
 	}
 	p := Partition{Leader: v.Coordinator}
 	for _, n := range v.Nodes {
-		if p.Replicas = append(p.Replicas, n.ID); n.Alive {
+		p.Replicas = append(p.Replicas, n.ID)
+		if n.Alive {
 			p.ISR = append(p.ISR, n.ID)
 		}
 	}

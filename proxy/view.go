@@ -87,7 +87,8 @@ func (v *View) MayLack(topic string) bool { return !v.CatalogReady || v.Awaits(t
 func (v *View) MayLackID(id [16]byte) bool {
 	a := &v.Adoption
 	own := a.OwnIDPrefix != [8]byte{} && a.OwnIDPrefix == [8]byte(id[:8])
-	return !v.CatalogReady || (a.Unlisted || len(a.Waiting) > 0) && !own && !a.DeletedIDs[id]
+	adopting := a.Unlisted || len(a.Waiting) > 0
+	return !v.CatalogReady || adopting && !own && !a.DeletedIDs[id]
 }
 
 // Contact is how well a node is connected with the others, from best to worst.
@@ -189,7 +190,8 @@ func (p *Partition) AsShown() (replicas, isr []int32) {
 
 // Copies counts the in-sync replicas, and all that min.insync.replicas may require. Both include a witness.
 func (p *Partition) Copies() (inSync, all int) {
-	inSync, all = len(p.ISR), len(p.Replicas)
+	inSync = len(p.ISR)
+	all = len(p.Replicas)
 	if p.WitnessInSync {
 		inSync++
 	}

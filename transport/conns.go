@@ -76,7 +76,9 @@ func (r *registry) claim(c *conn, node int32, kind streamKind, group uint32) err
 	if r.raftDisabled && kind == kindRaft {
 		return ErrRaftDisabled
 	}
-	c.node, c.kind, c.group = node, kind, group
+	c.node = node
+	c.kind = kind
+	c.group = group
 	return nil
 }
 

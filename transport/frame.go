@@ -48,7 +48,8 @@ type message struct {
 func putHeader(b []byte, id uint64, kind, method uint8, n int) {
 	binary.BigEndian.PutUint32(b, uint32(frameFixed+n))
 	binary.BigEndian.PutUint64(b[4:], id)
-	b[12], b[13] = kind, method
+	b[12] = kind
+	b[13] = method
 }
 
 // frameReader reads messages. One goroutine owns it.
@@ -117,7 +118,8 @@ func (f *frameReader) frame() (message, bool, error) {
 		}
 		return message{}, false, nil
 	case continues:
-		f.part, f.last = nil, len(m.payload)
+		f.part = nil
+		f.last = len(m.payload)
 		if cap(m.payload) > 2*f.last { // the receiver may retain it
 			m.payload = bytes.Clone(m.payload)
 		}

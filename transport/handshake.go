@@ -19,7 +19,10 @@ const maxHandshakes = 128
 
 // acceptLoop accepts connections until the listener is closed.
 func (t *Transport) acceptLoop(ln net.Listener) {
-	const minDelay, maxDelay = 5 * time.Millisecond, time.Second
+	const (
+		minDelay = 5 * time.Millisecond
+		maxDelay = time.Second
+	)
 	delay := minDelay
 	for {
 		raw, err := ln.Accept()

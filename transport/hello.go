@@ -165,7 +165,8 @@ type response struct {
 }
 
 func appendResponse(b []byte, a response) ([]byte, error) {
-	status, body := byte(statusRefused), []byte(a.reason[:min(len(a.reason), maxReason)])
+	status := byte(statusRefused)
+	body := []byte(a.reason[:min(len(a.reason), maxReason)])
 	if !a.refused {
 		var err error
 		if body, err = encodeHello(a.hello); err != nil {
@@ -198,7 +199,8 @@ func readResponse(r io.Reader) (response, error) {
 		if _, err := io.ReadFull(r, reason); err != nil {
 			return response{}, fmt.Errorf("read reason: %w", noEOF(err))
 		}
-		a.refused, a.reason = true, string(bytes.ToValidUTF8(reason, []byte("?")))
+		a.refused = true
+		a.reason = string(bytes.ToValidUTF8(reason, []byte("?")))
 		return a, nil
 	case statusWelcome:
 		var err error

@@ -319,7 +319,8 @@ func (d *raftDecoder) timeoutNow() *TimeoutNowRequest {
 		return t
 	}
 
-	t.Term, t.LastIndex = d.u64(), d.u64()
+	t.Term = d.u64()
+	t.LastIndex = d.u64()
 	if t.Term == 0 && d.err == nil {
 		d.err = fmt.Errorf("%w: a TimeoutNow of term 0", errProtocol)
 	}
@@ -338,10 +339,13 @@ func (d *raftDecoder) appendEntries() (*raft.AppendEntriesRequest, [][2]uint32) 
 		return a, nil
 	}
 	a.Entries = make([]*raft.Log, n)
-	logs, sizes := make([]raft.Log, n), make([][2]uint32, n)
+	logs := make([]raft.Log, n)
+	sizes := make([][2]uint32, n)
 	for i := range logs {
 		l := &logs[i]
-		l.Index, l.Term, l.Type = d.u64(), d.u64(), raft.LogType(d.u8())
+		l.Index = d.u64()
+		l.Term = d.u64()
+		l.Type = raft.LogType(d.u8())
 		if at := int64(d.u64()); at != 0 {
 			l.AppendedAt = time.Unix(0, at)
 		}

@@ -26,7 +26,8 @@ var errStillReceiving = errors.New("the peer still receives the request")
 // writeVectored writes pieces without copying them. It changes pieces.
 func writeVectored(c net.Conn, pieces net.Buffers) error {
 	for len(pieces) > 0 {
-		n, room := 0, writeStep
+		n := 0
+		room := writeStep
 		for n < len(pieces) && len(pieces[n]) <= room {
 			room -= len(pieces[n])
 			n++
@@ -79,7 +80,8 @@ func (r *requestReader) next(buffered *bufio.Reader) (any, error) {
 			return nil, err
 		}
 	}
-	r.reported, r.limited = time.Time{}, false
+	r.reported = time.Time{}
+	r.limited = false
 	if _, err := buffered.Peek(1); err != nil {
 		return nil, err
 	}

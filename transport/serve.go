@@ -125,7 +125,8 @@ func (s *server) handle(ctx context.Context, cancel context.CancelFunc, h Handle
 	}
 	if err != nil {
 		text := err.Error()
-		reply.kind, reply.payload = frameError, []byte(text[:min(len(text), maxErrorText)])
+		reply.kind = frameError
+		reply.payload = []byte(text[:min(len(text), maxErrorText)])
 	}
 	// A request stops counting before its response is sent. So a caller that keeps to the limit
 	// never gets ErrBusy. Unsent responses have a limit of their own: a peer that does not read

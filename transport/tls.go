@@ -46,7 +46,8 @@ func (t *Transport) checkCertificate(secured *tls.Conn, node int32) error {
 		return errors.New("peer sent no certificate")
 	}
 	t.mu.Lock()
-	host, shared := hostOf(t.peers[node]), false
+	host := hostOf(t.peers[node])
+	shared := false
 	for other, addr := range t.peers {
 		shared = shared || other != node && strings.EqualFold(hostOf(addr), host)
 	}

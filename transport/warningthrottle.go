@@ -60,7 +60,8 @@ func (t *warningThrottle) unknownPeer(now time.Time) (bool, int) {
 		return false, 0
 	}
 	n := t.withheld
-	t.lastUnknownPeer, t.withheld = now, 0
+	t.lastUnknownPeer = now
+	t.withheld = 0
 	return true, n
 }
 

@@ -57,7 +57,8 @@ func (o *outgoing) take(b []byte) ([]byte, bool) {
 	copy(b[frameHeader:], o.payload[o.sent:o.sent+n])
 	o.sent += n
 	if !more {
-		o.finished, o.payload = true, nil
+		o.finished = true
+		o.payload = nil
 		if o.taken != nil {
 			o.taken()
 		}

@@ -55,7 +55,8 @@ func (a *Access) AppendTo(b []byte, withUsers bool) []byte {
 }
 
 func appendRule(b []byte, r Rule) []byte {
-	if b = binary.AppendUvarint(b, r.Revision); r.Deleted {
+	b = binary.AppendUvarint(b, r.Revision)
+	if r.Deleted {
 		return append(b, 1)
 	}
 	return append(b, 0)
@@ -85,12 +86,15 @@ func readACLs(r *codec.Reader, a *Access, seen map[uint64]bool) {
 			return
 		}
 		acl := kafkawire.ACL{Resource: int8(codes[0]), Pattern: int8(codes[1]), Operation: int8(codes[2]), Permission: int8(codes[3])}
-		acl.Name, acl.Principal, acl.Host = r.String("resource of an ACL"), r.String("principal"), r.String("host")
+		acl.Name = r.String("resource of an ACL")
+		acl.Principal = r.String("principal")
+		acl.Host = r.String("host")
 		rule := readRule(r, a, seen)
 		if i > 0 && compareACL(last, acl) >= 0 {
 			r.Fail("the ACL on %q follows that on %q: not sorted", acl.Name, last.Name)
 		}
-		a.ACLs[acl], last = rule, acl
+		a.ACLs[acl] = rule
+		last = acl
 	}
 }
 
@@ -111,7 +115,8 @@ func readQuotas(r *codec.Reader, a *Access, seen map[uint64]bool) {
 		case math.IsNaN(rule.Value) || math.IsInf(rule.Value, 0):
 			r.Fail("a quota is %f", rule.Value)
 		}
-		a.Quotas[q], last = rule, q
+		a.Quotas[q] = rule
+		last = q
 	}
 }
 
@@ -142,7 +147,8 @@ func (a *Access) appendUsers(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(len(a.Users)))
 	for _, u := range slices.SortedFunc(maps.Keys(a.Users), compareUser) {
 		r := a.Users[u]
-		if b = appendRule(append(codec.AppendString(b, u.Name), byte(u.Mechanism)), r); !r.Deleted {
+		b = appendRule(append(codec.AppendString(b, u.Name), byte(u.Mechanism)), r)
+		if !r.Deleted {
 			b = codec.AppendString(b, r.Encrypted)
 		}
 	}
@@ -163,6 +169,7 @@ func readUsers(r *codec.Reader, a *Access, seen map[uint64]bool) {
 		if i > 0 && compareUser(last, u) >= 0 {
 			r.Fail("user %q follows %q: not sorted", u.Name, last.Name)
 		}
-		a.Users[u], last = rule, u
+		a.Users[u] = rule
+		last = u
 	}
 }

@@ -32,7 +32,8 @@ func (s *State) alterConfig(env Env, a *AlterConfig) Result {
 		delete(next, key)
 	}
 	maps.Copy(next, a.Set)
-	if s.Configs[name] = next; len(next) == 0 {
+	s.Configs[name] = next
+	if len(next) == 0 {
 		delete(s.Configs, name)
 	}
 	return Result{}

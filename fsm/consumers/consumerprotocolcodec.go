@@ -101,14 +101,16 @@ func ReadUpdateMembers(r *codec.Reader) *UpdateMembers {
 	a.Metadata = readGroupMetadata(r)
 	for range r.Each("members", minModernMemberSize) {
 		raw := r.Sized("member")
-		a.Changed, a.encoded = append(a.Changed, readModernMemberIn(r, raw)), append(a.encoded, raw)
+		a.Changed = append(a.Changed, readModernMemberIn(r, raw))
+		a.encoded = append(a.encoded, raw)
 	}
 	a.Removed = r.Strings("removed member")
 	if len(r.Rest) > 0 && r.Rest[0] != byte(ConsumerGroupUpdate) {
 		a.Type = UpdateType(r.Number("kind of update", uint64(StreamsGroupUpdate)))
 	}
 	if a.Type == StreamsGroupUpdate {
-		a.Topology, a.Metadata.ShutdownMemberID = r.Owned("topology"), r.String("member")
+		a.Topology = r.Owned("topology")
+		a.Metadata.ShutdownMemberID = r.String("member")
 	}
 	for i := range a.Changed {
 		checkMember(r, &a.Changed[i], a.Type == StreamsGroupUpdate)
@@ -117,10 +119,12 @@ func ReadUpdateMembers(r *codec.Reader) *UpdateMembers {
 }
 
 func readGroupMetadata(r *codec.Reader) (e GroupMetadata) {
-	if e.GroupEpoch = r.Int31("epoch"); e.GroupEpoch == 0 {
+	e.GroupEpoch = r.Int31("epoch")
+	if e.GroupEpoch == 0 {
 		r.Fail("members without an epoch")
 	}
-	if e.AssignmentEpoch = r.Int31("target epoch"); e.AssignmentEpoch > e.GroupEpoch {
+	e.AssignmentEpoch = r.Int31("target epoch")
+	if e.AssignmentEpoch > e.GroupEpoch {
 		r.Fail("targets of epoch %d, the consumer group is in %d", e.AssignmentEpoch, e.GroupEpoch)
 	}
 	e.TopicsHash = r.Uint64("hash of topics")
@@ -141,11 +145,16 @@ func readModernMember(r *codec.Reader) (m ModernMember) {
 		*s = r.String("member")
 	}
 	m.RebalanceMs = r.Int31("rebalance timeout")
-	m.Topics, m.MatchedTopics = r.Strings("topic"), r.Strings("match")
-	m.Epoch, m.PreviousEpoch = r.Int31("epoch"), r.Int31("previous epoch")
+	m.Topics = r.Strings("topic")
+	m.MatchedTopics = r.Strings("match")
+	m.Epoch = r.Int31("epoch")
+	m.PreviousEpoch = r.Int31("previous epoch")
 	flags := r.Number("flags", memberLeftTemporarily|memberAwaitsPartitions|memberClassic|memberStreams)
-	m.LeftTemporarily, m.AwaitsPartitions = flags&memberLeftTemporarily != 0, flags&memberAwaitsPartitions != 0
-	m.Assigned, m.Revoking, m.Target = readPartitions(r), readPartitions(r), readPartitions(r)
+	m.LeftTemporarily = flags&memberLeftTemporarily != 0
+	m.AwaitsPartitions = flags&memberAwaitsPartitions != 0
+	m.Assigned = readPartitions(r)
+	m.Revoking = readPartitions(r)
+	m.Target = readPartitions(r)
 	for range len(m.Assigned) + len(m.Revoking) {
 		m.AssignedEpochs = append(m.AssignedEpochs, r.Int31("epoch of a partition"))
 	}
@@ -197,9 +206,12 @@ func readEpochMembers(r *codec.Reader, env Env) *ModernMembers {
 	if kind == 0 {
 		return nil
 	}
-	m, shutdown := &ModernMembers{members: make(map[string]encodedMember)}, ""
+	m := &ModernMembers{members: make(map[string]encodedMember)}
+	shutdown := ""
 	if kind == ofStreamsGroup {
-		if m.Topology, shutdown = r.Owned("topology"), r.String("member"); len(m.Topology) == 0 {
+		m.Topology = r.Owned("topology")
+		shutdown = r.String("member")
+		if len(m.Topology) == 0 {
 			r.Fail("a streams group without a topology")
 		}
 	}
@@ -214,7 +226,8 @@ func readEpochMembers(r *codec.Reader, env Env) *ModernMembers {
 		if id <= last {
 			r.Fail("member %q follows %q: not sorted", id, last)
 		}
-		m.members[id], last = member.encodedAs(raw), id
+		m.members[id] = member.encodedAs(raw)
+		last = id
 	}
 	return m
 }

@@ -135,8 +135,11 @@ func (s *State) Memory() int {
 	return n
 }
 
-// An offset without its metadata: encoded, and in a map that is partly empty.
-const offsetBytes, offsetMemory = 48, 110
+// The size of an offset without its metadata.
+const (
+	offsetBytes  = 48  // encoded
+	offsetMemory = 110 // in a map that is partly empty
+)
 
 // Group is a consumer group that has committed offsets or had members. It is
 // modified in place: readers copy what they need.

@@ -102,7 +102,8 @@ func (s *State) endDeletions(env Env) {
 			s.remember(k, env.ClockMs)
 		}
 	}
-	if s.deleting = (deleting{}); s.deletedBytes > MaxDeletionsBytes {
+	s.deleting = deleting{}
+	if s.deletedBytes > MaxDeletionsBytes {
 		s.keepNewestDeletions()
 	}
 }
@@ -123,7 +124,8 @@ func (s *State) keepNewestDeletions() {
 		}
 		return a.Compare(b.OffsetKey)
 	})
-	s.Deleted, s.deletedBytes = make(map[OffsetKey]int64), 0 // a map does not shrink
+	s.Deleted = make(map[OffsetKey]int64) // a map does not shrink
+	s.deletedBytes = 0
 	for _, e := range all {
 		if s.deletedBytes >= MaxDeletionsBytes/4*3 {
 			break

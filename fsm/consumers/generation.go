@@ -135,7 +135,8 @@ func (s *State) assignGeneration(a *AssignGeneration) Result {
 		return rejected(kerr.IllegalGeneration.Code, "generation %d does not expect %d assignments", a.Number, len(a.Assignments))
 	}
 	next := *g.Generation
-	next.Assigned, next.assignments = true, bytes.Clone(a.encoded)
+	next.Assigned = true
+	next.assignments = bytes.Clone(a.encoded)
 	g.Generation = &next
 	return Result{}
 }

@@ -47,10 +47,12 @@ func readLeaderEpoch(r *codec.Reader) LeaderEpoch {
 // appendEpochs ends a command with the leader epochs of all its offsets. If none has one it adds
 // nothing, so that older builds can read the command.
 func appendEpochs(b []byte, lists ...[]OffsetToCommit) []byte {
-	without, some := len(b), false
+	without := len(b)
+	some := false
 	for _, offsets := range lists {
 		for i := range offsets {
-			b, some = binary.AppendUvarint(b, uint64(offsets[i].LeaderEpoch)), some || offsets[i].LeaderEpoch != 0
+			b = binary.AppendUvarint(b, uint64(offsets[i].LeaderEpoch))
+			some = some || offsets[i].LeaderEpoch != 0
 		}
 	}
 	if !some {

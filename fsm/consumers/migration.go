@@ -32,11 +32,15 @@ func ReadResumeGeneration(r *codec.Reader) *ResumeGeneration {
 }
 
 func (s *State) resumeGeneration(env Env, a *ResumeGeneration) Result {
-	g, size := s.Groups[a.Group], len(a.Roster.Members)
-	if !env.Shares || g == nil || g.UpdateType() != ConsumerGroupUpdate || size == 0 || g.Members.Size() != size || len(a.Assignments) != size || g.Members.GroupEpoch != a.Number {
+	g := s.Groups[a.Group]
+	size := len(a.Roster.Members)
+	mayResume := env.Shares && g != nil && g.UpdateType() == ConsumerGroupUpdate
+	allAssigned := size > 0 && len(a.Assignments) == size
+	if !mayResume || !allAssigned || g.Members.Size() != size || g.Members.GroupEpoch != a.Number {
 		return rejected(kerr.IllegalGeneration.Code, "the consumer group does not have %d members in epoch %d", size, a.Number)
 	}
-	g.Members, g.LastMemberMs = nil, env.ClockMs
+	g.Members = nil
+	g.LastMemberMs = env.ClockMs
 	g.Generation = &Generation{Number: a.Number, Size: size, Assigned: true,
 		roster: appendRoster(nil, &a.Roster), assignments: appendAssignments(nil, a.Assignments)}
 	return Result{}

@@ -149,7 +149,8 @@ func (s *State) Read(r *codec.Reader, env Env) {
 		if len(g.Offsets) == 0 && g.Generation == nil && g.Members == nil {
 			r.Fail("a consumer group without offsets")
 		}
-		last, s.Groups[name] = name, g
+		last = name
+		s.Groups[name] = g
 	}
 }
 
@@ -160,7 +161,8 @@ func readCommittedOffsets(r *codec.Reader, env Env, g *Group) {
 		var tp partlog.TP
 		tp, o.Offset, o.Metadata = readCommitted(r)
 		o.CommitMs = r.Clock("commit", env.ClockMs)
-		o.ExpireMs, o.LeaderEpoch = r.Int63("end of an offset"), env.readEpoch(r)
+		o.ExpireMs = r.Int63("end of an offset")
+		o.LeaderEpoch = env.readEpoch(r)
 		switch {
 		case i > 0 && last.Compare(tp) >= 0:
 			r.Fail("the offset of %s follows that of %s: not sorted", tp, last)
@@ -169,7 +171,8 @@ func readCommittedOffsets(r *codec.Reader, env Env, g *Group) {
 		case metadataTooLarge(o.Metadata):
 			r.Fail("an offset with %d bytes of metadata", len(o.Metadata))
 		}
-		g.Offsets[tp], last = o, tp
+		g.Offsets[tp] = o
+		last = tp
 	}
 }
 

@@ -48,7 +48,8 @@ func readMap[K cmp.Ordered, V any](r *codec.Reader, what string, one func() (K, 
 		if i > 0 && k <= last {
 			r.Fail("%s are not sorted", what)
 		}
-		m[k], last = v, k
+		m[k] = v
+		last = k
 	}
 	return m
 }

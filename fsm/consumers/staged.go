@@ -62,7 +62,8 @@ func (s Staging) LacksOffsets() bool {
 func (s *State) Stage(env Env, t Staging, group string, offsets []OffsetToCommit) []int16 {
 	codes := make([]int16, len(offsets))
 	for i, o := range offsets {
-		if codes[i] = env.checkOffset(&o); s.Shared(group) != nil {
+		codes[i] = env.checkOffset(&o)
+		if s.Shared(group) != nil {
 			codes[i] = kerr.GroupIDNotFound.Code
 		}
 		if codes[i] != 0 {

@@ -43,11 +43,13 @@ func (s *State) ReadStaging(r *codec.Reader, env Env) (t Staging) {
 		for j := range r.Each("staged offsets", minCommittedSize+1) {
 			o := &stagedOffset{group: group, owner: t}
 			o.TP, o.Offset, o.Metadata = readCommitted(r)
-			o.order, o.LeaderEpoch = r.Number("order of a staged offset", s.LastStaged), env.readEpoch(r)
+			o.order = r.Number("order of a staged offset", s.LastStaged)
+			o.LeaderEpoch = env.readEpoch(r)
 			if env.checkOffset(&o.OffsetToCommit) != 0 || j > 0 && last.Compare(o.TP) >= 0 {
 				r.Fail("the staged offset of %s cannot be committed, or is out of order", o.TP)
 			}
-			last, t[group][o.TP] = o.TP, o
+			last = o.TP
+			t[group][o.TP] = o
 		}
 	}
 	return t

@@ -46,7 +46,8 @@ func (g *Group) UpdateType() UpdateType {
 // topologyAfter returns a group's topology after an update, nil if it is no streams group then. A group changes
 // its type only while it has no members.
 func (g *Group) topologyAfter(env Env, a *UpdateMembers) ([]byte, Result) {
-	streams, occupied := a.Type == StreamsGroupUpdate, g.Members.Size() > 0
+	streams := a.Type == StreamsGroupUpdate
+	occupied := g.Members.Size() > 0
 	switch {
 	case streams && !env.Streams:
 		return nil, rejected(kerr.InvalidRequest.Code, "not every node knows streams groups yet")

@@ -45,7 +45,8 @@ func (p Position) producerFields(topic uint64) (producer int64, s EpochSequence)
 
 // Flattened rewrites a batch as the copy producer's, outside any transaction. ok is false if the destination would not accept it.
 func (it Item) Flattened(topic uint64, d Destination) (_ Item, ok bool) {
-	if b := it.Batch; !IsComplete(b) && (!d.Gaps || b.Count() == 0) || b.TimesMoved() || b.TimestampTypeAppend() {
+	takesRecords := IsComplete(it.Batch) || d.Gaps && it.Batch.Count() != 0
+	if !takesRecords || it.Batch.TimesMoved() || it.Batch.TimestampTypeAppend() {
 		return Item{}, false
 	}
 	b := slices.Clone(it.Batch)
@@ -57,7 +58,10 @@ func (it Item) Flattened(topic uint64, d Destination) (_ Item, ok bool) {
 
 // mayReplace reports whether an item of a flat part may replace other. Only their end offsets can be compared.
 func (it Item) mayReplace(other Item, compacted bool) bool {
-	return it.ByCopyProducer() && it.End() == other.End() && (compacted || it.Kind == Filler || other.ByCopyProducer())
+	if !it.ByCopyProducer() || it.End() != other.End() {
+		return false
+	}
+	return compacted || it.Kind == Filler || other.ByCopyProducer()
 }
 
 // NeedsFlatCopy reports whether a log with this batch can only be adopted by flat copies: it has

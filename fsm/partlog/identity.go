@@ -70,12 +70,14 @@ func AsCommitted(topic uint64, end int64, raw []byte) []byte {
 		}
 		if needsProducerFields(topic, end, b) {
 			if !copied {
-				raw, copied = slices.Clone(raw), true
+				raw = slices.Clone(raw)
+				copied = true
 				b = kafkawire.Batch(raw[at : at+len(b)])
 			}
 			if OfTransaction(b) {
 				kafkawire.SetProducer(b, b.ProducerID()|brokerProducerBase, b.ProducerEpoch(), b.BaseSequence())
-			} else if s := Adopted(b.BaseOffset()); !b.TimestampTypeAppend() || kafkawire.MarkAppendTime(b) {
+			} else if !b.TimestampTypeAppend() || kafkawire.MarkAppendTime(b) {
+				s := Adopted(b.BaseOffset())
 				kafkawire.SetProducer(b, ProducerID(topic), s.Epoch, s.Sequence)
 			}
 		}

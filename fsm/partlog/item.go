@@ -165,7 +165,8 @@ func (it Item) Wire(topic uint64) (head [kafkawire.BatchHeaderLen]byte, body []b
 // removes records (LogCleaner), and a copy of a compacted log has batches of its own. So in a
 // compacted log only the end and its sequence must match.
 func (it Item) Differs(got Item, compacted bool) string {
-	mine, theirs := it.After(), got.After()
+	mine := it.After()
+	theirs := got.After()
 	switch {
 	case got.mayReplace(it, compacted):
 		return ""

@@ -46,15 +46,21 @@ func (it Item) From(topic uint64, offset int64) (Item, error) {
 // IsRestOf reports whether h is a suffix of whole, as From returns it. An uncompacted log has such a part only at its start: a
 // broker that lost everything above its log start offset restarts there, even in the middle of a batch.
 func (h Header) IsRestOf(whole Header) bool {
-	return h.Base > whole.Base && h.End() == whole.End() && h.Outcome == Undecided &&
-		h.Producer == whole.Producer && h.Epoch == whole.Epoch && h.Sequence == whole.sequenceAt(h.Base)
+	isSuffix := h.Base > whole.Base && h.End() == whole.End()
+	sameProducer := h.Producer == whole.Producer && h.Epoch == whole.Epoch
+	return isSuffix && sameProducer && h.Outcome == Undecided && h.Sequence == whole.sequenceAt(h.Base)
 }
 
 // Continues reports whether the rest of the item may follow last, a broker's batch that ends inside it. After the copy producer's
 // batches (see copyproducer.go) the broker accepts any sequence.
 func (it Item) Continues(last Item) bool {
-	return last.ByCopyProducer() || (last.Kind == Transactional) == (it.Kind == Transactional) && last.Kind != Marker &&
-		last.Producer == it.Producer && last.Epoch == it.Epoch && last.sequenceAt(last.End()) == it.sequenceAt(last.End())
+	if last.ByCopyProducer() {
+		return true
+	}
+
+	kindFits := (last.Kind == Transactional) == (it.Kind == Transactional) && last.Kind != Marker
+	sameProducer := last.Producer == it.Producer && last.Epoch == it.Epoch
+	return kindFits && sameProducer && last.sequenceAt(last.End()) == it.sequenceAt(last.End())
 }
 
 // sequenceAt returns the sequence that the item's own producer has at an offset.

@@ -29,7 +29,8 @@ func (p Position) Point() HashPoint { return HashPoint{p.Offset, p.Hash, p.Next.
 // Advance returns the position behind an item. The hash takes in the item's base offset, its length
 // and its CRC, which covers the applier's identity. It is part of the stored state.
 func (p Position) Advance(it Item) Position {
-	next, h := it.After(), p.Hash
+	next := it.After()
+	h := p.Hash
 	for _, v := range [3]uint64{uint64(it.Base), uint64(it.Length), uint64(it.CRC)} {
 		h ^= v
 		h ^= h >> 33
@@ -39,7 +40,8 @@ func (p Position) Advance(it Item) Position {
 		h ^= h >> 32
 		h += 0x9e3779b97f4a7c15
 	}
-	if next.Hash = h; !traits[it.Kind].sequenced {
+	next.Hash = h
+	if !traits[it.Kind].sequenced {
 		next.Next = p.Next
 	}
 	return next
@@ -95,7 +97,9 @@ func (r Run) Rest(offset int64) Run {
 // Gap splits the offsets up to a later position into runs, one per producer epoch. Fillers must carry the epochs and sequences
 // of the missing batches, because a broker accepts no others.
 func (p Position) Gap(to Position) ([]Run, error) {
-	here, next, n := p.Next, to.Next, to.Offset-p.Offset
+	here := p.Next
+	next := to.Next
+	n := to.Offset - p.Offset
 	switch {
 	case n <= 0:
 		return nil, nil

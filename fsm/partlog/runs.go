@@ -30,13 +30,16 @@ func (it Item) Runs(from, to int64, d Destination, take func(base int64, records
 			return true
 		}
 		if len(run) > 0 && (!d.Gaps && offset != base+int64(len(run)) || bytes > runBytes) {
-			failed, run, bytes = take(base, run), nil, 0
+			failed = take(base, run)
+			run = nil
+			bytes = 0
 		}
 		if len(run) == 0 {
 			base = offset
 		}
 		r.LogAppendTime = r.LogAppendTime || lostAppendTime
-		run, bytes = append(run, r), bytes+len(r.Payload)
+		run = append(run, r)
+		bytes += len(r.Payload)
 		return failed == nil
 	})
 	if err = cmp.Or(failed, err); err != nil || len(run) == 0 {

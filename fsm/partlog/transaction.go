@@ -96,7 +96,8 @@ func (p Position) NewMarker(w Writer, o Outcome) Item {
 // Batch. If the cleaner has emptied it, it is Undecided.
 func ofTransaction(it Item) Item {
 	b := it.Batch
-	it.Kind, it.Producer = Transactional, b.ProducerID()
+	it.Kind = Transactional
+	it.Producer = b.ProducerID()
 	if !b.IsControl() {
 		return it
 	}
@@ -107,7 +108,8 @@ func ofTransaction(it Item) Item {
 		outcome = Abort
 	}
 	marker := Position{Offset: it.Base}.NewMarker(it.Writer(), outcome)
-	marker.Batch, marker.Count = b, it.Count
+	marker.Batch = b
+	marker.Count = it.Count
 	return marker
 }
 

@@ -55,7 +55,8 @@ func appendRuns(b []byte, runs []Run) []byte {
 	b = codec.AppendNumbers(b, int64(len(runs)))
 	at := int64(0)
 	for _, r := range runs {
-		b, at = codec.AppendNumbers(b, r.First-at, r.End-r.First, int64(r.Count)), r.End
+		b = codec.AppendNumbers(b, r.First-at, r.End-r.First, int64(r.Count))
+		at = r.End
 	}
 	return b
 }

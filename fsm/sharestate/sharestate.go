@@ -55,7 +55,8 @@ func (q *SharePartition) DoneBelow(end int64) (n int64) {
 func (q *SharePartition) raise(runs []Run) {
 	merged := highest(q.Runs, runs, q.Start)
 	if len(merged) > 0 && merged[0].First == q.Start && merged[0].Count == Done {
-		q.Start, merged = merged[0].End, merged[1:]
+		q.Start = merged[0].End
+		merged = merged[1:]
 	}
 	q.Runs = merged
 }

@@ -88,7 +88,8 @@ func (a *DecideTransaction) Body() []byte {
 // ReadDecideTransaction reads what Body wrote.
 func ReadDecideTransaction(r *codec.Reader) *DecideTransaction {
 	a := &DecideTransaction{Requester: readRequester(r), Commit: r.Flag("commit")}
-	if a.Raises = len(r.Rest) > 0; a.Raises {
+	a.Raises = len(r.Rest) > 0
+	if a.Raises {
 		a.Unused = r.Int63("unused producer id")
 	}
 	return a
@@ -125,11 +126,13 @@ func (t *TransactionalID) appendTo(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(t.before.Producer)+1)
 	b = codec.AppendNumbers(b, int64(t.before.Epoch)+1, int64(t.recovery), int64(t.TimeoutMs), t.usedMs)
 	for _, last := range []lastRequest{t.requests, t.staging} {
-		if b = binary.AppendUvarint(b, last.index); last.index > 0 {
+		b = binary.AppendUvarint(b, last.index)
+		if last.index > 0 {
 			b = binary.LittleEndian.AppendUint64(b, last.connection)
 		}
 	}
-	if b = append(b, byte(t.State), codec.Flag(t.timedOut)<<timedOutBit|byte(t.Handover)<<1|codec.Flag(t.Current.Number > 0)); t.Current.Number > 0 {
+	b = append(b, byte(t.State), codec.Flag(t.timedOut)<<timedOutBit|byte(t.Handover)<<1|codec.Flag(t.Current.Number > 0))
+	if t.Current.Number > 0 {
 		b = append(t.Current.AppendTo(b), byte(t.Outcome))
 	}
 	return b
@@ -141,10 +144,13 @@ func (t *TransactionalID) appendUncompleted(b []byte, env Env) []byte {
 
 // Read reads what AppendTo wrote into a new state, and into env.Consumers.
 func (ts *Transactions) Read(r *codec.Reader, env Env) {
-	ts.On, ts.WhyOff, ts.FinishedRecovery = r.Flag("switch"), r.String("reason"), int16(r.Number("settled recovery", uint64(env.Recovery)))
+	ts.On = r.Flag("switch")
+	ts.WhyOff = r.String("reason")
+	ts.FinishedRecovery = int16(r.Number("settled recovery", uint64(env.Recovery)))
 	ts.lastNumber = r.Number("last transaction", uint64(env.Recovery)<<counterBits|1<<(counterBits-1))
 	env.Consumers.LastStaged = uint64(r.Int62("last staged offset"))
-	ts.Differences, ts.differencesMs = r.Strings("differences"), r.Clock("difference", env.ClockMs)
+	ts.Differences = r.Strings("differences")
+	ts.differencesMs = r.Clock("difference", env.ClockMs)
 	var staged []consumers.Staging
 	last := uint64(0)
 	for range r.Each("transactional ids", minTransactionalIDSize) {
@@ -154,7 +160,8 @@ func (ts *Transactions) Read(r *codec.Reader, env Env) {
 				r.Fail("transaction %d is out of order", t.Current.Number)
 			}
 			t.readUncompleted(r, env)
-			last, staged = t.Current.Number, append(staged, t.offsets)
+			last = t.Current.Number
+			staged = append(staged, t.offsets)
 		}
 		if ts.byName[t.Name] != nil {
 			r.Fail("a transactional id is there twice")
@@ -167,32 +174,39 @@ func (ts *Transactions) Read(r *codec.Reader, env Env) {
 func readTransactionalID(r *codec.Reader, env Env, lastNumber uint64) *TransactionalID {
 	t := &TransactionalID{Name: r.String("transactional id"), ProducerEpoch: ProducerEpoch{r.Int63("producer id"), r.Int15("epoch")}}
 	t.before = ProducerEpoch{int64(r.Number("producer id before", math.MaxInt64+1) - 1), int16(r.Number("epoch before", math.MaxInt16+1) - 1)}
-	t.recovery, t.TimeoutMs, t.usedMs = r.Int15("recovery number"), r.Int31("timeout"), r.Clock("transactional id", env.ClockMs)
+	t.recovery = r.Int15("recovery number")
+	t.TimeoutMs = r.Int31("timeout")
+	t.usedMs = r.Clock("transactional id", env.ClockMs)
 	for _, last := range []*lastRequest{&t.requests, &t.staging} {
-		if last.index = r.Number("index of a request", env.Index); last.index > 0 {
+		last.index = r.Number("index of a request", env.Index)
+		if last.index > 0 {
 			last.connection = r.Uint64("connection")
 		}
 	}
 	t.State = TransactionState(r.Number("state of a transaction", uint64(TransactionCompleted)))
 	flags := r.Number("flags of a transactional id", 1<<timedOutBit|uint64(allHandovers)<<1|1)
 	t.timedOut = flags>>timedOutBit != 0
-	if t.Handover = Handover(flags>>1) & allHandovers; flags&1 != 0 {
-		t.Current, t.Outcome = partlog.ReadTransaction(r), partlog.ReadOutcome(r)
+	t.Handover = Handover(flags>>1) & allHandovers
+	if flags&1 != 0 {
+		t.Current = partlog.ReadTransaction(r)
+		t.Outcome = partlog.ReadOutcome(r)
 	}
 	open := t.State == TransactionOpen
+	mayHaveTimedOut := env.KeepsTimeouts && t.Outcome == partlog.Abort && t.before.Producer >= 0 && t.before.Epoch >= 0
 	switch {
 	case t.Current.Number > lastNumber, t.Current.Number == 0 && t.State != TransactionEmpty:
 		r.Fail("transaction %d was not given out", t.Current.Number)
 	case t.Current.Number > 0 && open != (t.Outcome == partlog.Undecided), open && t.Epoch == lastEpoch:
 		r.Fail("transaction %d has state %d, outcome %d and epoch %d", t.Current.Number, t.State, t.Outcome, t.Epoch)
-	case t.timedOut && (!env.KeepsTimeouts || t.Outcome != partlog.Abort || t.before.Producer < 0 || t.before.Epoch < 0):
+	case t.timedOut && !mayHaveTimedOut:
 		r.Fail("transaction %d cannot have timed out", t.Current.Number)
 	}
 	return t
 }
 
 func (t *TransactionalID) readUncompleted(r *codec.Reader, env Env) {
-	t.BeganMs, t.Partitions = r.Int63("begin of a transaction"), readTransactionPartitions(r)
+	t.BeganMs = r.Int63("begin of a transaction")
+	t.Partitions = readTransactionPartitions(r)
 	for i := 1; i < len(t.Partitions); i++ {
 		if t.Partitions[i-1].Compare(t.Partitions[i]) >= 0 {
 			r.Fail("the partitions of transaction %d are not sorted", t.Current.Number)

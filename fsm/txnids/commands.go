@@ -125,14 +125,16 @@ func (a *InitProducer) applyTo(env Env, ts *Transactions) Result {
 	if named.Producer < 0 || named.Epoch < 0 {
 		named = NoProducer
 	}
-	t, r := ts.byName[a.ID], Result{}
+	var r Result
+	t := ts.byName[a.ID]
 	t.resolveEpochAhead(named, true)
 	repeat := t != nil && named != NoProducer && named == t.before
 	switch {
 	case t == nil:
 		var room bool
 		if r.Forgotten, room = ts.makeRoom(a.ID, a.MaxIDs); !room {
-			r.Code, r.Full = kerr.CoordinatorLoadInProgress.Code, true
+			r.Code = kerr.CoordinatorLoadInProgress.Code
+			r.Full = true
 			return r
 		}
 		t = &TransactionalID{Name: a.ID, ProducerEpoch: ProducerEpoch{Epoch: lastEpoch}}
@@ -155,17 +157,27 @@ func (a *InitProducer) applyTo(env Env, ts *Transactions) Result {
 		t.fence(named)
 		return refusal(kerr.ConcurrentTransactions)
 	}
+	t.beginEpoch(env, a, named)
+	ts.use(t, env.ClockMs)
+	r.ProducerEpoch = t.ProducerEpoch
+	return r
+}
+
+// beginEpoch gives the id to the producer that sent a, with a new epoch. named is the epoch that the producer had, or NoProducer.
+func (t *TransactionalID) beginEpoch(env Env, a *InitProducer, named ProducerEpoch) {
 	// After a recovery partitions may know epochs that the catalog has lost.
 	if t.Exhausted() || t.recovery != env.Recovery {
 		t.ProducerEpoch = ProducerEpoch{Producer: a.Unused}
 	} else {
 		t.Epoch++
 	}
-	t.State, t.TimeoutMs, t.before, t.recovery = TransactionEmpty, a.TimeoutMs, named, env.Recovery
-	t.requests, t.staging = lastRequest{a.Connection, env.Index}, lastRequest{}
-	ts.use(t, env.ClockMs)
-	r.ProducerEpoch = t.ProducerEpoch
-	return r
+
+	t.State = TransactionEmpty
+	t.TimeoutMs = a.TimeoutMs
+	t.before = named
+	t.recovery = env.Recovery
+	t.requests = lastRequest{a.Connection, env.Index}
+	t.staging = lastRequest{}
 }
 
 // admit returns the transactional id of a request, unless it must be rejected.
@@ -281,11 +293,13 @@ func (a *DecideTransaction) applyTo(env Env, ts *Transactions) Result {
 	}
 	// A producer that aborts knows that its timed-out transaction is over. It may continue without InitProducerId, so its old
 	// epoch is restored. A delayed request from an abandoned connection proves nothing, and is rejected.
-	if t != nil && t.timedOut && !a.Commit && a.ProducerEpoch == t.before && t.recovery == env.Recovery {
+	abortsTimedOut := t != nil && t.timedOut && !a.Commit
+	if abortsTimedOut && a.ProducerEpoch == t.before && t.recovery == env.Recovery {
 		if !t.Counts(a.Connection, a.Accepted) {
 			return refusal(kerr.NotCoordinator)
 		}
-		t.ProducerEpoch, t.before = t.before, NoProducer
+		t.ProducerEpoch = t.before
+		t.before = NoProducer
 	}
 	t, e := ts.admit(env, &a.Requester, false)
 	if e != nil {
@@ -311,7 +325,8 @@ func (a *DecideTransaction) decide(env Env, t *TransactionalID) Result {
 		t.commit(env)
 		return Result{Changed: true}
 	case t.State == TransactionOpen:
-		t.State, t.Outcome = TransactionPrepared, outcome
+		t.State = TransactionPrepared
+		t.Outcome = outcome
 		return Result{Changed: true}
 	case t.State == TransactionEmpty || t.Outcome != outcome:
 		return refusal(kerr.InvalidTxnState)
@@ -320,7 +335,8 @@ func (a *DecideTransaction) decide(env Env, t *TransactionalID) Result {
 }
 
 func (a *AbortTransaction) applyTo(env Env, ts *Transactions) Result {
-	t, heir := ts.byNumber[a.Number], NoProducer
+	t := ts.byNumber[a.Number]
+	heir := NoProducer
 	if t == nil || t.State != TransactionOpen {
 		return Result{}
 	}
@@ -344,7 +360,8 @@ func (a *CompleteTransaction) applyTo(env Env, ts *Transactions) Result {
 
 func (a *ForgetTransactionalIDs) applyTo(env Env, ts *Transactions) Result {
 	if env.ClockMs-ts.differencesMs >= a.IdleMs {
-		ts.Differences, ts.differencesMs = nil, 0
+		ts.Differences = nil
+		ts.differencesMs = 0
 	}
 	return Result{Forgotten: ts.forgetWhile(func(t *TransactionalID) bool { return env.ClockMs-t.usedMs >= a.IdleMs })}
 }
@@ -353,7 +370,8 @@ func (a *SwitchTransactions) applyTo(env Env, ts *Transactions) Result {
 	if ts.On == a.On && ts.WhyOff == a.WhyOff {
 		return Result{}
 	}
-	ts.On, ts.WhyOff = a.On, a.WhyOff
+	ts.On = a.On
+	ts.WhyOff = a.WhyOff
 	return Result{Changed: true}
 }
 

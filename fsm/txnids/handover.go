@@ -47,7 +47,9 @@ type AdoptedTransactionalID struct {
 func (a *AdoptTransactionalIDs) applyTo(env Env, ts *Transactions) (r Result) {
 	for _, id := range a.IDs {
 		name := string(id.Name)
-		if name == "" || len(name) > MaxTransactionalID || id.Producer < 0 || id.Epoch < 0 || id.TimeoutMs < 1 || ts.byName[name] != nil {
+		validName := name != "" && len(name) <= MaxTransactionalID
+		validProducer := id.Producer >= 0 && id.Epoch >= 0
+		if !validName || !validProducer || id.TimeoutMs < 1 || ts.byName[name] != nil {
 			continue
 		}
 		forgotten, room := ts.makeRoom(name, a.MaxIDs)
@@ -106,7 +108,9 @@ func (t *TransactionalID) decideHandedOver(a *DecideTransaction) (r Result, hand
 
 // raise bumps the producer's epoch, which fences late requests of the transaction that it ends.
 func (t *TransactionalID) raise(a *DecideTransaction) {
-	if t.before, t.Handover = t.ProducerEpoch, AddsNothing; a.Commit {
+	t.before = t.ProducerEpoch
+	t.Handover = AddsNothing
+	if a.Commit {
 		t.Handover |= Committed
 	}
 	if t.Exhausted() {
@@ -118,6 +122,11 @@ func (t *TransactionalID) raise(a *DecideTransaction) {
 
 // isRetriedBump reports whether the request is a retry: the transaction has ended that way, and the epoch is already bumped.
 func (t *TransactionalID) isRetriedBump(a *DecideTransaction, recovery int16) bool {
-	return t != nil && t.before != NoProducer && t.before == a.ProducerEpoch && t.Epoch < lastEpoch && t.recovery == recovery &&
-		t.State != TransactionOpen && a.Commit == (t.Handover&Committed != 0)
+	if t == nil || t.recovery != recovery {
+		return false
+	}
+
+	bumped := t.before != NoProducer && t.before == a.ProducerEpoch && t.Epoch < lastEpoch
+	endedThatWay := t.State != TransactionOpen && a.Commit == (t.Handover&Committed != 0)
+	return bumped && endedThatWay
 }

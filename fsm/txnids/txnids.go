@@ -202,7 +202,8 @@ func (ts *Transactions) add(t *TransactionalID) {
 	ts.byName[t.Name] = t
 	ts.nameBytes += len(t.Name)
 	if t.Uncompleted() {
-		ts.byNumber[t.Current.Number], t.place = t, ts.uncompleted.PushBack(t)
+		ts.byNumber[t.Current.Number] = t
+		t.place = ts.uncompleted.PushBack(t)
 	} else {
 		t.place = ts.idle.PushBack(t)
 	}
@@ -210,7 +211,8 @@ func (ts *Transactions) add(t *TransactionalID) {
 
 // use postpones an id's expiry.
 func (ts *Transactions) use(t *TransactionalID, clockMs int64) {
-	if t.usedMs = clockMs; !t.Uncompleted() {
+	t.usedMs = clockMs
+	if !t.Uncompleted() {
 		ts.idle.MoveToBack(t.place)
 	}
 }
@@ -241,22 +243,33 @@ func (ts *Transactions) beginTransaction(env Env, t *TransactionalID, nowMs int6
 	if t.Current.Number == 0 || next.Turn == partlog.Turns || t.Current.Number>>counterBits != next.Number>>counterBits {
 		next.Writer = ts.NextWriter(env.Seed, env.Recovery)
 	}
-	t.State, t.Current, t.Outcome, t.BeganMs = TransactionOpen, next, partlog.Undecided, nowMs
+	t.State = TransactionOpen
+	t.Current = next
+	t.Outcome = partlog.Undecided
+	t.BeganMs = nowMs
 	t.Handover &^= Committed | Aborted
 	ts.idle.Remove(t.place)
-	ts.lastNumber, ts.byNumber[next.Number], t.place = next.Number, t, ts.uncompleted.PushBack(t)
+	ts.lastNumber = next.Number
+	ts.byNumber[next.Number] = t
+	t.place = ts.uncompleted.PushBack(t)
 }
 
 // fence aborts the open transaction and bumps the epoch. heir is the producer that may still request the new epoch.
 func (t *TransactionalID) fence(heir ProducerEpoch) {
-	t.State, t.Outcome, t.before = TransactionPrepared, partlog.Abort, heir
+	t.State = TransactionPrepared
+	t.Outcome = partlog.Abort
+	t.before = heir
 	t.Epoch++ // no transaction begins in the last epoch
 }
 
 // end notes that a prepared transaction has its markers.
 func (ts *Transactions) end(env Env, t *TransactionalID) {
 	env.Consumers.Unstage(t.offsets)
-	t.State, t.BeganMs, t.Partitions, t.offsets, t.usedMs = TransactionCompleted, 0, nil, nil, env.ClockMs
+	t.State = TransactionCompleted
+	t.BeganMs = 0
+	t.Partitions = nil
+	t.offsets = nil
+	t.usedMs = env.ClockMs
 	delete(ts.byNumber, t.Current.Number)
 	ts.uncompleted.Remove(t.place)
 	t.place = ts.idle.PushBack(t)
@@ -273,7 +286,8 @@ func (ts *Transactions) CommitOpen(env Env, numbers []uint64) {
 
 // commit decides that the open transaction commits.
 func (t *TransactionalID) commit(env Env) {
-	t.State, t.Outcome = TransactionPrepared, partlog.Commit
+	t.State = TransactionPrepared
+	t.Outcome = partlog.Commit
 	env.Consumers.CommitStaged(env.Env, t.offsets)
 }
 
@@ -288,6 +302,7 @@ func (ts *Transactions) Recover() {
 
 func (ts *Transactions) noteDifferences(more []string, clockMs int64) {
 	if room := maxDifferences - len(ts.Differences); len(more) > 0 && room > 0 {
-		ts.Differences, ts.differencesMs = slices.Concat(ts.Differences, more[:min(len(more), room)]), clockMs
+		ts.Differences = slices.Concat(ts.Differences, more[:min(len(more), room)])
+		ts.differencesMs = clockMs
 	}
 }

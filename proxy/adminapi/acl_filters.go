@@ -14,10 +14,11 @@ import (
 type aclFilter = kmsg.DeleteACLsRequestFilter
 
 func filterProblem(f *aclFilter) *proxy.KafkaError {
-	if f.ResourceType <= kmsg.ACLResourceTypeUnknown || f.ResourceType > lastACLResource ||
-		f.ResourcePatternType <= kmsg.ACLResourcePatternTypeUnknown || f.ResourcePatternType > kmsg.ACLResourcePatternTypePrefixed ||
-		f.Operation <= kmsg.ACLOperationUnknown || f.Operation > lastACLOperation ||
-		f.PermissionType <= kmsg.ACLPermissionTypeUnknown || f.PermissionType > kmsg.ACLPermissionTypeAllow {
+	knownResource := f.ResourceType > kmsg.ACLResourceTypeUnknown && f.ResourceType <= lastACLResource
+	knownPattern := f.ResourcePatternType > kmsg.ACLResourcePatternTypeUnknown && f.ResourcePatternType <= kmsg.ACLResourcePatternTypePrefixed
+	knownOperation := f.Operation > kmsg.ACLOperationUnknown && f.Operation <= lastACLOperation
+	knownPermission := f.PermissionType > kmsg.ACLPermissionTypeUnknown && f.PermissionType <= kmsg.ACLPermissionTypeAllow
+	if !knownResource || !knownPattern || !knownOperation || !knownPermission {
 		return proxy.Errorf(kerr.InvalidRequest, "The filter has a kind, an operation or a permission that is not known here")
 	}
 	return nil
@@ -37,7 +38,8 @@ func matches(f *aclFilter, acl *kafkawire.ACL) bool {
 // that applies to a resource of the name.
 func matchesResource(f *aclFilter, acl *kafkawire.ACL) bool {
 	pattern := kmsg.ACLResourcePatternType(acl.Pattern)
-	anyPattern, match := f.ResourcePatternType == kmsg.ACLResourcePatternTypeAny, f.ResourcePatternType == kmsg.ACLResourcePatternTypeMatch
+	anyPattern := f.ResourcePatternType == kmsg.ACLResourcePatternTypeAny
+	match := f.ResourcePatternType == kmsg.ACLResourcePatternTypeMatch
 	switch {
 	case !anyPattern && !match && f.ResourcePatternType != pattern:
 		return false

@@ -155,8 +155,13 @@ func distinctACLs(acls []kafkawire.ACL) []kafkawire.ACL {
 func brokerACLs(ctx context.Context, r *client.Request, f *aclFilter) ([]kafkawire.ACL, *proxy.KafkaError) {
 	req := kmsg.NewPtrDescribeACLsRequest()
 	req.SetVersion(r.Version)
-	req.ResourceType, req.ResourceName, req.ResourcePatternType = f.ResourceType, f.ResourceName, f.ResourcePatternType
-	req.Principal, req.Host, req.Operation, req.PermissionType = f.Principal, f.Host, f.Operation, f.PermissionType
+	req.ResourceType = f.ResourceType
+	req.ResourceName = f.ResourceName
+	req.ResourcePatternType = f.ResourcePatternType
+	req.Principal = f.Principal
+	req.Host = f.Host
+	req.Operation = f.Operation
+	req.PermissionType = f.PermissionType
 	resp, err := client.AskInternal[*kmsg.DescribeACLsResponse](ctx, r, req)
 	if err != nil {
 		r.NoteBroker(err)
@@ -174,7 +179,9 @@ const (
 
 // aclProblem says what is wrong with an ACL to create, or returns nil.
 func aclProblem(acl *kafkawire.ACL) *proxy.KafkaError {
-	switch resource, pattern := kmsg.ACLResourceType(acl.Resource), kmsg.ACLResourcePatternType(acl.Pattern); {
+	resource := kmsg.ACLResourceType(acl.Resource)
+	pattern := kmsg.ACLResourcePatternType(acl.Pattern)
+	switch {
 	case resource <= kmsg.ACLResourceTypeAny || resource > lastACLResource:
 		return proxy.Errorf(kerr.InvalidRequest, "Invalid resourceType %d", acl.Resource)
 	case pattern != kmsg.ACLResourcePatternTypeLiteral && pattern != kmsg.ACLResourcePatternTypePrefixed:

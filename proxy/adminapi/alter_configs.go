@@ -85,7 +85,8 @@ func (c *configChange) run() ([]kmsg.IncrementalAlterConfigsResponseResource, er
 	for _, res := range c.resources {
 		out := kmsg.IncrementalAlterConfigsResponseResource{ResourceType: res.kind, ResourceName: res.name}
 		out.ErrorCode, out.ErrorMessage = res.problem.Wire()
-		results, problems = append(results, out), append(problems, res.problem)
+		results = append(results, out)
+		problems = append(problems, res.problem)
 	}
 	return results, c.r.CloseIfBrokerDown(problems...)
 }
@@ -131,7 +132,8 @@ func (c *configChange) open(is func(*alteredResource) bool) (open []*alteredReso
 
 // refuse sets the error of each resource that cannot be altered here. An authorization error takes precedence.
 func (c *configChange) refuse(ctx context.Context) {
-	v, count := c.r.Cluster.View(), make(map[resource]int)
+	v := c.r.Cluster.View()
+	count := make(map[resource]int)
 	for _, res := range c.resources {
 		count[res.resource]++
 	}
@@ -169,8 +171,10 @@ func (c *configChange) ask(ctx context.Context, resources []*alteredResource, br
 		}
 		return res.name
 	}
-	incremental, replacing := kmsg.NewPtrIncrementalAlterConfigsRequest(), kmsg.NewPtrAlterConfigsRequest()
-	incremental.ValidateOnly, replacing.ValidateOnly = validateOnly, validateOnly
+	incremental := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	replacing := kmsg.NewPtrAlterConfigsRequest()
+	incremental.ValidateOnly = validateOnly
+	replacing.ValidateOnly = validateOnly
 	for _, res := range resources {
 		i := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: res.kind, ResourceName: nameOf(res)}
 		a := kmsg.AlterConfigsRequestResource{ResourceType: res.kind, ResourceName: nameOf(res)}
@@ -181,7 +185,8 @@ func (c *configChange) ask(ctx context.Context, resources []*alteredResource, br
 			i.Configs = append(i.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: e.Name, Op: e.Op, Value: e.Value})
 			a.Configs = append(a.Configs, kmsg.AlterConfigsRequestResourceConfig{Name: e.Name, Value: e.Value})
 		}
-		incremental.Resources, replacing.Resources = append(incremental.Resources, i), append(replacing.Resources, a)
+		incremental.Resources = append(incremental.Resources, i)
+		replacing.Resources = append(replacing.Resources, a)
 	}
 	var req kmsg.Request = incremental
 	if c.replace {

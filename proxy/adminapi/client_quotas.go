@@ -41,7 +41,8 @@ func alterClientQuotas(r *client.Request, req *kmsg.AlterClientQuotasRequest) (k
 		}
 		for _, op := range e.Ops {
 			c := kafkawire.QuotaChange{Quota: entity, Delete: op.Remove}
-			if c.Quota.Key = op.Key; !c.Delete {
+			c.Quota.Key = op.Key
+			if !c.Delete {
 				c.Value = op.Value
 			}
 			changes = append(changes, c)
@@ -108,11 +109,13 @@ func entityKey(parts []kmsg.AlterClientQuotasRequestEntryEntity) string {
 // quotaEntity reads an entity, or says what is wrong with it.
 func quotaEntity(parts []kmsg.AlterClientQuotasRequestEntryEntity) (q kafkawire.Quota, p *proxy.KafkaError) {
 	for _, part := range parts {
-		is, name := &q.UserIs, &q.User
+		is := &q.UserIs
+		name := &q.User
 		switch part.Type {
 		case "user":
 		case "client-id":
-			is, name = &q.ClientIs, &q.Client
+			is = &q.ClientIs
+			name = &q.Client
 		case "ip":
 			return q, proxy.Errorf(kerr.InvalidRequest, "Clients reach the broker from this node's own address: addresses have no quotas here")
 		default:
@@ -121,8 +124,10 @@ func quotaEntity(parts []kmsg.AlterClientQuotasRequestEntryEntity) (q kafkawire.
 		if *is != kafkawire.NameAbsent {
 			return q, proxy.Errorf(kerr.InvalidRequest, "The entity has two parts of type %s", part.Type)
 		}
-		if *is = kafkawire.NameDefault; part.Name != nil {
-			*is, *name = kafkawire.NameGiven, *part.Name
+		*is = kafkawire.NameDefault
+		if part.Name != nil {
+			*is = kafkawire.NameGiven
+			*name = *part.Name
 		}
 	}
 	if len(parts) == 0 {

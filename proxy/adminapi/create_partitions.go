@@ -28,10 +28,12 @@ func createPartitions(r *client.Request, req *kmsg.CreatePartitionsRequest) (kms
 	resp := kmsg.NewPtrCreatePartitionsResponse()
 	client.Outline(resp, req)
 	allowed := r.May().Topics(ctx, client.TopicNames(req))
-	problems, total := make([]*proxy.KafkaError, len(topics)), 0
+	problems := make([]*proxy.KafkaError, len(topics))
+	total := 0
 	for i := range topics {
 		t := &topics[i]
-		if problems[i] = cmp.Or(allowed.May(rights.Alter, t.Topic).Problem(), checkNewPartitions(v, t)); repeated[t.Topic] {
+		problems[i] = cmp.Or(allowed.May(rights.Alter, t.Topic).Problem(), checkNewPartitions(v, t))
+		if repeated[t.Topic] {
 			problems[i] = repeatedTopic
 		}
 		if problems[i] != nil {

@@ -88,19 +88,25 @@ func hideSettings(ctx context.Context, r *client.Request, resp *kmsg.CreateTopic
 	for i := range resp.Topics {
 		if t := &resp.Topics[i]; t.ErrorCode == 0 && !allowed.May(rights.DescribeConfigs, t.Topic).Yes() {
 			t.ConfigErrorCode = kerr.TopicAuthorizationFailed.Code //nolint:forbidigo // the only code that clients expect here
-			t.NumPartitions, t.ReplicationFactor, t.Configs = -1, -1, []kmsg.CreateTopicsResponseTopicConfig{}
+			t.NumPartitions = -1
+			t.ReplicationFactor = -1
+			t.Configs = []kmsg.CreateTopicsResponseTopicConfig{}
 		}
 	}
 }
 
 func createdTopic(v *proxy.View, spec proxy.TopicSpec, p *proxy.KafkaError) kmsg.CreateTopicsResponseTopic {
 	rt := kmsg.NewCreateTopicsResponseTopic()
-	rt.Topic, rt.NumPartitions, rt.ReplicationFactor = spec.Name, -1, -1
+	rt.Topic = spec.Name
+	rt.NumPartitions = -1
+	rt.ReplicationFactor = -1
 	rt.Configs = []kmsg.CreateTopicsResponseTopicConfig{}
-	if rt.ErrorCode, rt.ErrorMessage = p.Wire(); p != nil {
+	rt.ErrorCode, rt.ErrorMessage = p.Wire()
+	if p != nil {
 		return rt
 	}
-	rt.NumPartitions, rt.ReplicationFactor = spec.Partitions, int16(v.MaxReplicas())
+	rt.NumPartitions = spec.Partitions
+	rt.ReplicationFactor = int16(v.MaxReplicas())
 	if spec.Replicas > 0 {
 		rt.ReplicationFactor = int16(spec.Replicas)
 	}
@@ -120,7 +126,8 @@ func createdTopic(v *proxy.View, spec proxy.TopicSpec, p *proxy.KafkaError) kmsg
 
 // checkNewTopics returns what is to be created, and for each topic what is wrong with it.
 func checkNewTopics(s *topicsettings.Effective, v *proxy.View, topics []kmsg.CreateTopicsRequestTopic, repeated map[string]bool) ([]proxy.TopicSpec, []*proxy.KafkaError) {
-	specs, problems := make([]proxy.TopicSpec, len(topics)), make([]*proxy.KafkaError, len(topics))
+	specs := make([]proxy.TopicSpec, len(topics))
+	problems := make([]*proxy.KafkaError, len(topics))
 	taken := newTopicNames(v)
 	total := 0
 	for i := range topics {
@@ -137,7 +144,8 @@ func checkNewTopics(s *topicsettings.Effective, v *proxy.View, topics []kmsg.Cre
 		if p == nil && total+int(spec.Partitions) > MaxNewPartitions {
 			p = tooManyPartitions
 		}
-		if problems[i] = p; p == nil {
+		problems[i] = p
+		if p == nil {
 			specs[i] = spec
 			total += int(spec.Partitions)
 			taken.add(t.Topic)
@@ -214,7 +222,8 @@ func newTopic(s *topicsettings.Effective, v *proxy.View, t *kmsg.CreateTopicsReq
 		if rf := t.ReplicationFactor; rf != -1 && (rf < 1 || int(rf) > v.MaxReplicas()) {
 			return spec, proxy.Errorf(kerr.InvalidReplicationFactor, "the replication factor must be between 1 and the %d nodes, or -1 for the default", v.MaxReplicas())
 		}
-		if spec.Replicas = int32(t.ReplicationFactor); spec.Replicas == -1 {
+		spec.Replicas = int32(t.ReplicationFactor)
+		if spec.Replicas == -1 {
 			spec.Replicas = s.DefaultReplicas(v)
 		}
 	}

@@ -37,11 +37,13 @@ func deleteRecords(r *client.Request, req *kmsg.DeleteRecordsRequest) (kmsg.Resp
 				continue
 			}
 			deletions = append(deletions, func() {
-				low, err := int64(0), ctx.Err() // nothing more is proposed after the deadline
+				low := int64(0)
+				err := ctx.Err() // nothing more is proposed after the deadline
 				if err == nil {
 					low, err = r.Cluster.DeleteRecords(ctx, v.Topics[t.Topic], asked.Partition, asked.Offset)
 				}
-				if p.ErrorCode, _ = proxy.AsKafkaError(err).Wire(); err == nil {
+				p.ErrorCode, _ = proxy.AsKafkaError(err).Wire()
+				if err == nil {
 					p.LowWatermark = low
 				}
 			})

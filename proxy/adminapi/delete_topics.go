@@ -39,7 +39,8 @@ func deleteTopics(r *client.Request, req *kmsg.DeleteTopicsRequest) (kmsg.Respon
 	r.Each(len(topics), func(i int) {
 		t := topics[i]
 		rt := kmsg.NewDeleteTopicsResponseTopic()
-		rt.Topic, rt.TopicID = t.given, t.id
+		rt.Topic = t.given
+		rt.TopicID = t.id
 		hidden := allowed.May(rights.Describe, t.name).Problem()
 		if t.given == nil && t.wrong == nil && hidden == nil { // otherwise the client must not learn the name
 			rt.Topic = kmsg.StringPtr(t.name)
@@ -117,13 +118,16 @@ func topicsToDelete(v *proxy.View, req *kmsg.DeleteTopicsRequest) []topicToDelet
 		key := topicKey{id: t.id}
 		switch {
 		case t.given != nil && t.id != proxy.NoTopicID:
-			t.wrong, key.name = proxy.Errorf(kerr.InvalidRequest, "a topic is named by its name or by its id, not by both"), *t.given
+			t.wrong = proxy.Errorf(kerr.InvalidRequest, "a topic is named by its name or by its id, not by both")
+			key.name = *t.given
 		case t.given != nil:
-			t.name, key.name = *t.given, *t.given
+			t.name = *t.given
+			key.name = *t.given
 		case t.id == proxy.NoTopicID:
 			t.wrong = proxy.Errorf(kerr.InvalidRequest, "neither a name nor an id")
 		case topic != nil:
-			t.name, key = topic.Name, topicKey{name: topic.Name}
+			t.name = topic.Name
+			key = topicKey{name: topic.Name}
 		case !v.CatalogReady:
 			t.wrong = v.MissingTopic("")
 		default:

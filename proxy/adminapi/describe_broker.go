@@ -64,18 +64,23 @@ func below(value *string, limit int) bool {
 // override reports a value as a static broker config. A dynamic config keeps its source unless the value is fixed, because admin
 // tools delete only configs that they see as dynamically set.
 func override(c *kmsg.DescribeConfigsResponseResourceConfig, o proxy.Override) {
-	if c.Value == nil && o.Value == nil || c.Value != nil && o.Value != nil && *c.Value == *o.Value {
+	bothUnset := c.Value == nil && o.Value == nil
+	sameValue := c.Value != nil && o.Value != nil && *c.Value == *o.Value
+	if bothUnset || sameValue {
 		return
 	}
 	dynamic := c.Source == kmsg.ConfigSourceDynamicBrokerConfig || c.Source == kmsg.ConfigSourceDynamicDefaultBrokerConfig
-	c.Value, c.ConfigSynonyms, c.ReadOnly = o.Value, nil, c.ReadOnly || o.Fixed
+	c.Value = o.Value
+	c.ConfigSynonyms = nil
+	c.ReadOnly = c.ReadOnly || o.Fixed
 	switch {
 	case o.Value == nil:
 		c.Source = kmsg.ConfigSourceDefaultConfig
 	case o.Fixed || !dynamic:
 		c.Source = kmsg.ConfigSourceStaticBrokerConfig
 	}
-	if c.IsDefault = o.Value == nil; !c.IsDefault {
+	c.IsDefault = o.Value == nil
+	if !c.IsDefault {
 		c.ConfigSynonyms = append(c.ConfigSynonyms, synonym(c.Name, *o.Value, c.Source))
 	}
 }

@@ -20,7 +20,9 @@ const (
 func describeCluster(r *client.Request, req *kmsg.DescribeClusterRequest) (kmsg.Response, error) {
 	v := r.Cluster.View()
 	resp := kmsg.NewPtrDescribeClusterResponse()
-	resp.ControllerID, resp.ClusterAuthorizedOperations, resp.EndpointType = -1, rights.NoOperations, endpointBrokers
+	resp.ControllerID = -1
+	resp.ClusterAuthorizedOperations = rights.NoOperations
+	resp.EndpointType = endpointBrokers
 	if r.Version >= 1 && req.EndpointType != endpointBrokers {
 		resp.ErrorCode = kerr.UnsupportedEndpointType.Code
 		if req.EndpointType == endpointControllers {

@@ -33,7 +33,8 @@ func describeConfigs(r *client.Request, req *kmsg.DescribeConfigsRequest) (kmsg.
 	brokerReq.Resources = nil
 	brokerReq.IncludeSynonyms = true // they give the default behind a topic's own config
 	var topics []string
-	brokerID, hosts := "", r.May().Hosts(r.Context)
+	brokerID := ""
+	hosts := r.May().Hosts(r.Context)
 	for _, res := range req.Resources {
 		denied, err := r.Denied(hosts.Settings(rights.DescribeConfigs, res.ResourceType, res.ResourceName))
 		switch {
@@ -88,7 +89,8 @@ func shownConfigs(r *client.Request, req *kmsg.DescribeConfigsRequest, resources
 		case res.ResourceType == kmsg.ConfigResourceTypeBroker:
 			describeBroker(r.Settings, v, res)
 		case res.ResourceName == proxy.OffsetsTopic && res.ErrorCode == kerr.UnknownTopicOrPartition.Code: // a broker may lack it
-			res.ErrorCode, res.ErrorMessage = 0, nil
+			res.ErrorCode = 0
+			res.ErrorMessage = nil
 		case res.ResourceType == kmsg.ConfigResourceTypeTopic && res.ErrorCode == 0:
 			describeTopic(r.Settings, v, res, asked[res.ResourceName])
 		}
@@ -202,7 +204,8 @@ func describeSetting(s *topicsettings.Effective, t *proxy.Topic, c *kmsg.Describ
 		value = own
 		c.ConfigSynonyms = slices.Insert(c.ConfigSynonyms, 0, synonym(c.Name, value, kmsg.ConfigSourceDynamicTopicConfig))
 	}
-	c.Value, c.Source = kmsg.StringPtr(value), kmsg.ConfigSourceDefaultConfig
+	c.Value = kmsg.StringPtr(value)
+	c.Source = kmsg.ConfigSourceDefaultConfig
 	if len(c.ConfigSynonyms) > 0 {
 		c.Source = c.ConfigSynonyms[0].Source
 	}

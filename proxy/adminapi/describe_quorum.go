@@ -22,7 +22,8 @@ func describeQuorum(r *client.Request, req *kmsg.DescribeQuorumRequest) (kmsg.Re
 		return nil, err
 	}
 	resp := kmsg.NewPtrDescribeQuorumResponse()
-	if resp.ErrorCode, resp.ErrorMessage = denied.Wire(); denied != nil {
+	resp.ErrorCode, resp.ErrorMessage = denied.Wire()
+	if denied != nil {
 		return resp, nil
 	}
 	client.Outline(resp, req)
@@ -38,8 +39,11 @@ func describeQuorum(r *client.Request, req *kmsg.DescribeQuorumRequest) (kmsg.Re
 			case q.Leader < 0:
 				p.ErrorCode, p.ErrorMessage = proxy.Errorf(kerr.NotLeaderForPartition, "the catalog has no leader now").Wire()
 			default:
-				p.LeaderID, p.LeaderEpoch, p.HighWatermark = q.Leader, int32(q.Term), int64(q.Commit)+1
-				p.CurrentVoters, p.Observers = replicaStates(q.Voters), replicaStates(q.Observers)
+				p.LeaderID = q.Leader
+				p.LeaderEpoch = int32(q.Term)
+				p.HighWatermark = int64(q.Commit) + 1
+				p.CurrentVoters = replicaStates(q.Voters)
+				p.Observers = replicaStates(q.Observers)
 				for _, m := range q.Voters {
 					resp.Nodes = append(resp.Nodes, kmsg.DescribeQuorumResponseNode{NodeID: m.Node})
 				}
@@ -53,9 +57,11 @@ func replicaStates(members []proxy.QuorumMember) []kmsg.DescribeQuorumResponseTo
 	all := make([]kmsg.DescribeQuorumResponseTopicPartitionReplicaState, 0, len(members))
 	for _, m := range members {
 		s := kmsg.NewDescribeQuorumResponseTopicPartitionReplicaState()
-		s.ReplicaID, s.LogEndOffset = m.Node, -1
+		s.ReplicaID = m.Node
+		s.LogEndOffset = -1
 		if !m.LastAnnouncement.IsZero() {
-			s.LogEndOffset, s.LastFetchTimestamp = int64(m.Commit)+1, m.LastAnnouncement.UnixMilli()
+			s.LogEndOffset = int64(m.Commit) + 1
+			s.LastFetchTimestamp = m.LastAnnouncement.UnixMilli()
 		}
 		if m.CaughtUp {
 			s.LastCaughtUpTimestamp = m.LastAnnouncement.UnixMilli()

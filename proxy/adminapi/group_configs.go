@@ -37,7 +37,8 @@ func describeGroupConfigs(r *client.Request, req *kmsg.DescribeConfigsRequest) (
 	wanted := make(map[string][]string)
 	req.Resources = slices.DeleteFunc(req.Resources, func(res kmsg.DescribeConfigsRequestResource) bool {
 		if res.ResourceType == kmsg.ConfigResourceTypeGroupConfig {
-			names, wanted[res.ResourceName] = append(names, res.ResourceName), res.ConfigNames
+			names = append(names, res.ResourceName)
+			wanted[res.ResourceName] = res.ConfigNames
 		}
 		return res.ResourceType == kmsg.ConfigResourceTypeGroupConfig
 	})
@@ -78,7 +79,8 @@ var errManyGroups = proxy.Errorf(kerr.InvalidRequest, "describe at most %d group
 
 func describeGroupConfig(c groupconfig.Config, name string, synonyms bool) kmsg.DescribeConfigsResponseResourceConfig {
 	out := kmsg.DescribeConfigsResponseResourceConfig{Name: name, Value: new(c.Value(name)), ConfigType: groupconfig.Type(name), Source: kmsg.ConfigSourceDefaultConfig}
-	ofKafka, ofBrokers := groupconfig.Config{}.Value(name), groupconfig.Config{Brokers: c.Brokers}.Value(name)
+	ofKafka := groupconfig.Config{}.Value(name)
+	ofBrokers := groupconfig.Config{Brokers: c.Brokers}.Value(name)
 	if own, set := c.Own[name]; set {
 		out.ConfigSynonyms = append(out.ConfigSynonyms, synonym(name, own, kmsg.ConfigSourceGroupConfig))
 	}
@@ -109,7 +111,8 @@ func (c *configChange) alterGroups(ctx context.Context, groups []*alteredResourc
 	c.r.Each(len(groups), func(i int) {
 		res := groups[i]
 		set, deleted, invalid := c.groupEdits(res, groupconfig.Config{Own: all[res.name], Brokers: brokers})
-		if res.problem = cmp.Or(allowed.Of(res.name).Problem(), proxy.AsKafkaError(err), invalid); res.problem == nil && !c.validateOnly && len(set)+len(deleted) > 0 {
+		res.problem = cmp.Or(allowed.Of(res.name).Problem(), proxy.AsKafkaError(err), invalid)
+		if res.problem == nil && !c.validateOnly && len(set)+len(deleted) > 0 {
 			res.problem = proxy.AsKafkaError(c.r.Cluster.AlterGroupConfig(ctx, res.name, set, deleted))
 		}
 	})
@@ -119,7 +122,8 @@ func (c *configChange) groupEdits(res *alteredResource, config groupconfig.Confi
 	if res.name == "" {
 		return nil, nil, errNoGroupName
 	}
-	set, named := make(map[string]string), make(map[string]bool)
+	set = make(map[string]string)
+	named := make(map[string]bool)
 	for _, e := range res.edits {
 		var err error
 		switch {
@@ -133,7 +137,8 @@ func (c *configChange) groupEdits(res *alteredResource, config groupconfig.Confi
 		default:
 			set[e.Name], err = config.Read(e.Name, *e.Value)
 		}
-		if named[e.Name] = true; err != nil {
+		named[e.Name] = true
+		if err != nil {
 			return nil, nil, proxy.Errorf(kerr.InvalidConfig, "%v", err)
 		}
 	}

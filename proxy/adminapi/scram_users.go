@@ -15,8 +15,9 @@ import (
 
 // Kafka's bounds for iterations (ScramMechanism), and Lockstep's size limit for a salt or a salted password.
 const (
-	minIterations, maxIterations = 4096, 16384
-	maxCredentialBytes           = 1024
+	minIterations      = 4096
+	maxIterations      = 16384
+	maxCredentialBytes = 1024
 )
 
 // DescribeUserScramCredentials 0. The broker serves it.
@@ -40,14 +41,19 @@ func alterUsers(r *client.Request, req *kmsg.AlterUserSCRAMCredentialsRequest) (
 	var changes []kafkawire.UserChange
 	var results []*kmsg.AlterUserSCRAMCredentialsResponseResult
 	for i, c := range asked {
-		result, p := &resp.Results[i], cmp.Or(denied, userProblem(&c))
-		if p == nil && repeated[c.Name] {
-			p = proxy.Errorf(kerr.DuplicateResource, "A user credential cannot be altered twice in the same request")
+		result := &resp.Results[i]
+		problem := cmp.Or(denied, userProblem(&c))
+		if problem == nil && repeated[c.Name] {
+			problem = proxy.Errorf(kerr.DuplicateResource, "A user credential cannot be altered twice in the same request")
 		}
 		result.User = c.Name
-		if result.ErrorCode, result.ErrorMessage = p.Wire(); p == nil {
-			changes, results = append(changes, c), append(results, result)
+		result.ErrorCode, result.ErrorMessage = problem.Wire()
+		if problem != nil {
+			continue
 		}
+
+		changes = append(changes, c)
+		results = append(results, result)
 	}
 	if len(changes) > 0 {
 		for i, p := range r.Cluster.AlterUsers(ctx, changes) {

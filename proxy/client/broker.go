@@ -25,7 +25,8 @@ func Ask[T kmsg.Response](r *Request, req kmsg.Request) (T, error) {
 	results := make(chan brokerResult[T], 1)
 	r.Forward(&upstream.Call{Frame: r.frameOf(req), Timeout: r.BrokerTimeout, Done: func(raw []byte, mem *memory.Hold, err error) {
 		a := decodeResponse[T](req, raw, err)
-		if a.mem = mem; a.err != nil {
+		a.mem = mem
+		if a.err != nil {
 			mem.Release()
 			a.mem = nil
 		}

@@ -27,7 +27,8 @@ func PartitionsOf(req kmsg.Request) Partitions {
 	return func(yield func(string, int32) bool) {
 		topics := reflect.ValueOf(req).Elem().FieldByName("Topics")
 		for i := range topics.Len() {
-			name, partitions := topics.Index(i).FieldByName("Topic").String(), topics.Index(i).FieldByName("Partitions")
+			name := topics.Index(i).FieldByName("Topic").String()
+			partitions := topics.Index(i).FieldByName("Partitions")
 			for j := range partitions.Len() {
 				p := partitions.Index(j)
 				if p.Kind() == reflect.Struct {
@@ -57,12 +58,14 @@ func (r *Request) viewFor(ctx context.Context, look func() *proxy.View, fits fun
 	defer cancel()
 	began := time.Now()
 	err := r.Cluster.UpToDate(ctx)
-	if v = look(); err == nil {
+	v = look()
+	if err == nil {
 		r.waits.caughtUp.Passed(began)
 		return v
 	}
 	doubtful := *v
-	doubtful.CatalogReady, doubtful.Contact = false, max(v.Contact, proxy.CatalogOutOfReach)
+	doubtful.CatalogReady = false
+	doubtful.Contact = max(v.Contact, proxy.CatalogOutOfReach)
 	return &doubtful
 }
 

@@ -19,13 +19,15 @@ var named = []struct{ list, name string }{{"Topics", "Topic"}, {"Partitions", "P
 
 func outline(resp, req reflect.Value) {
 	for _, f := range named {
-		from, to := req.FieldByName(f.list), resp.FieldByName(f.list)
+		from := req.FieldByName(f.list)
+		to := resp.FieldByName(f.list)
 		if !from.IsValid() || !to.IsValid() {
 			continue
 		}
 		to.Set(reflect.MakeSlice(to.Type(), from.Len(), from.Len()))
 		for i := range from.Len() {
-			asked, entry := from.Index(i), to.Index(i)
+			asked := from.Index(i)
+			entry := to.Index(i)
 			if e, ok := entry.Addr().Interface().(interface{ Default() }); ok {
 				e.Default()
 			}
@@ -34,7 +36,9 @@ func outline(resp, req reflect.Value) {
 				continue
 			}
 			entry.FieldByName(f.name).Set(asked.FieldByName(f.name))
-			if id, askedID := entry.FieldByName("TopicID"), asked.FieldByName("TopicID"); id.IsValid() && askedID.IsValid() {
+			id := entry.FieldByName("TopicID")
+			askedID := asked.FieldByName("TopicID")
+			if id.IsValid() && askedID.IsValid() {
 				id.Set(askedID)
 			}
 			outline(entry, asked)
@@ -115,7 +119,8 @@ func OnceEach[T any, K comparable](all []T, name func(*T) K) (once []T, repeated
 		if n := name(&all[i]); seen[n] {
 			repeated[n] = true
 		} else {
-			seen[n], once = true, append(once, all[i])
+			seen[n] = true
+			once = append(once, all[i])
 		}
 	}
 	return once, repeated

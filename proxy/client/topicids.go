@@ -35,7 +35,8 @@ func (c *Conn) findNames(v *proxy.View, ids [][16]byte, names []string) (missing
 				byID = v.TopicsByID()
 			}
 			if t = byID[id]; t == nil {
-				names[i], missing = "", append(missing, id)
+				names[i] = ""
+				missing = append(missing, id)
 				continue
 			}
 			c.topicNames[id] = t.Name

@@ -129,7 +129,8 @@ func (c *Cache) resume(cl *Client, req *kmsg.FetchRequest) (*Exchange, int16) {
 	if goesOn, code := c.recount(s, fits && s.bytes() <= limit); !goesOn {
 		return nil, code
 	}
-	req.Topics, req.ForgottenTopics = s.topics(), nil
+	req.Topics = s.topics()
+	req.ForgottenTopics = nil
 	return &Exchange{cache: c, session: s}, 0
 }
 
@@ -172,7 +173,8 @@ func (c *Cache) markIdle(s *session) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if s.client.session == s && s.listed == nil {
-		s.lastResponse, s.listed = c.now(), c.idle.PushBack(s)
+		s.lastResponse = c.now()
+		s.listed = c.idle.PushBack(s)
 	}
 }
 

@@ -78,8 +78,10 @@ func (x *Exchange) mustSend(o kafkawire.FetchOutcome) bool {
 		return x.full
 	}
 	now := marks{o.HighWatermark, o.LastStableOffset, o.LogStartOffset}
-	news := !p.known || p.sent != now || o.HasRecords || o.ErrorCode != 0 || o.PreferredReadReplica >= 0
-	p.sent, p.known = now, o.ErrorCode == 0
+	newMarks := !p.known || p.sent != now
+	news := newMarks || o.HasRecords || o.ErrorCode != 0 || o.PreferredReadReplica >= 0
+	p.sent = now
+	p.known = o.ErrorCode == 0
 	p.served = o.HasRecords && !x.full
 	return news || x.full
 }

@@ -101,9 +101,11 @@ func (s *session) update(topics []kmsg.FetchRequestTopic, limit int64) (fits boo
 					return false
 				}
 				p = &partition{key: k}
-				s.index[k], s.order = p, append(s.order, p)
+				s.index[k] = p
+				s.order = append(s.order, p)
 			}
-			p.offset, p.maxBytes = asked.FetchOffset, asked.PartitionMaxBytes
+			p.offset = asked.FetchOffset
+			p.maxBytes = asked.PartitionMaxBytes
 		}
 	}
 	return s.bytes() <= limit
@@ -123,15 +125,18 @@ func (s *session) forget(topics []kmsg.FetchRequestForgottenTopic) {
 	if len(s.index) == len(s.order) {
 		return
 	}
-	order, index := make([]*partition, 0, len(s.index)), make(map[key]*partition, len(s.index))
+	order := make([]*partition, 0, len(s.index))
+	index := make(map[key]*partition, len(s.index))
 	for _, p := range s.order {
 		if s.index[p.key] == nil {
 			s.size -= p.bytes()
 			continue
 		}
-		order, index[p.key] = append(order, p), p
+		order = append(order, p)
+		index[p.key] = p
 	}
-	s.order, s.index = order, index
+	s.order = order
+	s.index = index
 }
 
 // rotate moves the partitions that had records to the end. Brokers fill a response from the front, so
@@ -158,7 +163,9 @@ func (s *session) topics() []kmsg.FetchRequestTopic {
 	first := 0
 	for i, p := range s.order {
 		all[i].Default()
-		all[i].Partition, all[i].FetchOffset, all[i].PartitionMaxBytes = p.partition, p.offset, p.maxBytes
+		all[i].Partition = p.partition
+		all[i].FetchOffset = p.offset
+		all[i].PartitionMaxBytes = p.maxBytes
 		if end := i + 1; end == len(all) || s.order[end].topic != p.topic {
 			topics = append(topics, s.topic(p.topic, all[first:end:end]))
 			first = end

@@ -22,7 +22,8 @@ func consumerGroupDescribe(r *client.Request, req *kmsg.ConsumerGroupDescribeReq
 	resp := kmsg.NewPtrConsumerGroupDescribeResponse()
 	for _, name := range req.Groups {
 		g := describeConsumer(r, c, name, allowed(name))
-		if g.AuthorizedOperations = rights.NoOperations; g.ErrorCode == 0 {
+		g.AuthorizedOperations = rights.NoOperations
+		if g.ErrorCode == 0 {
 			g.AuthorizedOperations = operations(name)
 		}
 		resp.Groups = append(resp.Groups, g)
@@ -36,12 +37,14 @@ func describeConsumer(r *client.Request, c proxy.Coordinator, name string, code 
 	if code == 0 && name == "" {
 		code = kerr.InvalidGroupID.Code
 	}
-	if refused.ErrorCode = code; code != 0 {
+	refused.ErrorCode = code
+	if code != 0 {
 		return refused
 	}
 	g, known := c.DescribeConsumer(name)
 	if !known {
-		refused.ErrorCode, refused.ErrorMessage = kerr.GroupIDNotFound.Code, kafkawire.Message("Group "+name+" is not a consumer group.")
+		refused.ErrorCode = kerr.GroupIDNotFound.Code
+		refused.ErrorMessage = kafkawire.Message("Group " + name + " is not a consumer group.")
 		return refused
 	}
 	var topics []string
@@ -50,7 +53,8 @@ func describeConsumer(r *client.Request, c proxy.Coordinator, name string, code 
 			topics = append(topics, t.Topic)
 		}
 	}
-	if refused.ErrorCode = describeTopicsCode(r, topics); refused.ErrorCode != 0 {
+	refused.ErrorCode = describeTopicsCode(r, topics)
+	if refused.ErrorCode != 0 {
 		return refused
 	}
 	return g

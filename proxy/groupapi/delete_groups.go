@@ -19,7 +19,8 @@ func deleteGroups(r *client.Request, req *kmsg.DeleteGroupsRequest) (kmsg.Respon
 	var deletions sync.WaitGroup
 	for i := range resp.Groups {
 		g := &resp.Groups[i]
-		if g.ErrorCode = allowed(g.Group); g.ErrorCode != 0 {
+		g.ErrorCode = allowed(g.Group)
+		if g.ErrorCode != 0 {
 			continue
 		}
 		deletions.Add(1)

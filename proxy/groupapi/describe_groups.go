@@ -32,7 +32,8 @@ func describeGroups(r *client.Request, req *kmsg.DescribeGroupsRequest) (kmsg.Re
 	for _, name := range req.Groups {
 		if code := cmp.Or(allowed(name), code); code != 0 {
 			g := kmsg.NewDescribeGroupsResponseGroup()
-			g.Group, g.ErrorCode = name, code
+			g.Group = name
+			g.ErrorCode = code
 			resp.Groups = append(resp.Groups, g)
 			continue
 		}
@@ -55,6 +56,7 @@ func describeDead(r *client.Request, g *kmsg.DescribeGroupsResponseGroup) {
 	g.State = stateDead
 	if r.Version >= 6 { // KIP-1043
 		g.AuthorizedOperations = rights.NoOperations
-		g.ErrorCode, g.ErrorMessage = kerr.GroupIDNotFound.Code, kafkawire.Message("Group "+g.Group+" not found.")
+		g.ErrorCode = kerr.GroupIDNotFound.Code
+		g.ErrorMessage = kafkawire.Message("Group " + g.Group + " not found.")
 	}
 }

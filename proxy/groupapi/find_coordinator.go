@@ -29,9 +29,11 @@ func findCoordinators(r *client.Request, req *kmsg.FindCoordinatorRequest) (kmsg
 	var find finder
 	switch req.CoordinatorType {
 	case coordinatorOfGroup:
-		allowed, find = r.May().Groups(r.Context, rights.Describe, keys), ofGroup
+		allowed = r.May().Groups(r.Context, rights.Describe, keys)
+		find = ofGroup
 	case coordinatorOfTransaction:
-		allowed, find = r.May().DescribeTransactions(r.Context, keys), ofTransaction
+		allowed = r.May().DescribeTransactions(r.Context, keys)
+		find = ofTransaction
 	}
 	if i := slices.IndexFunc(keys, func(key string) bool { return allowed.Of(key).Yes() }); i >= 0 {
 		awaitCoordinator(r, find, keys[i])
@@ -44,21 +46,31 @@ func findCoordinators(r *client.Request, req *kmsg.FindCoordinatorRequest) (kmsg
 	resp := kmsg.NewPtrFindCoordinatorResponse()
 	for _, key := range keys {
 		c := kmsg.NewFindCoordinatorResponseCoordinator()
-		c.Key, c.NodeID, c.Port = key, -1, -1
-		id, p := int32(-1), errUnknownType
+		c.Key = key
+		c.NodeID = -1
+		c.Port = -1
+		id := int32(-1)
+		p := errUnknownType
 		if find != nil {
 			if p = authorizationProblem(allowed.Of(key)); p == nil {
 				id, p = find(r, v, nodes, key)
 			}
 		}
-		if c.ErrorCode, c.ErrorMessage = p.Wire(); p == nil {
-			c.NodeID, c.Host, c.Port = id, nodes[id].Host, nodes[id].Port
+		c.ErrorCode, c.ErrorMessage = p.Wire()
+		if p == nil {
+			c.NodeID = id
+			c.Host = nodes[id].Host
+			c.Port = nodes[id].Port
 		}
 		resp.Coordinators = append(resp.Coordinators, c)
 	}
 	if r.Version < 4 {
 		c := resp.Coordinators[0]
-		resp.ErrorCode, resp.ErrorMessage, resp.NodeID, resp.Host, resp.Port = c.ErrorCode, c.ErrorMessage, c.NodeID, c.Host, c.Port
+		resp.ErrorCode = c.ErrorCode
+		resp.ErrorMessage = c.ErrorMessage
+		resp.NodeID = c.NodeID
+		resp.Host = c.Host
+		resp.Port = c.Port
 	}
 	if silent := allowed.Unknown(keys); find != nil && silent != nil {
 		return resp, r.CloseAfterReply(silent)

@@ -21,7 +21,8 @@ func joinGroup(r *client.Request, req *kmsg.JoinGroupRequest) (kmsg.Response, er
 
 func joinRefused(r *client.Request, req *kmsg.JoinGroupRequest, code int16) *kmsg.JoinGroupResponse {
 	resp := kmsg.NewPtrJoinGroupResponse()
-	resp.ErrorCode, resp.Generation = code, -1
+	resp.ErrorCode = code
+	resp.Generation = -1
 	if !rights.IsRefusal(code) {
 		resp.MemberID = req.MemberID
 	}

@@ -28,10 +28,12 @@ func listGroups(r *client.Request, req *kmsg.ListGroupsRequest) (kmsg.Response, 
 	if code == kerr.NotCoordinator.Code { // only the coordinator has groups
 		return resp, nil
 	}
-	if resp.ErrorCode = code; code != 0 {
+	resp.ErrorCode = code
+	if code != 0 {
 		return resp, nil
 	}
-	state, kind := wanted(req.StatesFilter), wanted(req.TypesFilter)
+	state := wanted(req.StatesFilter)
+	kind := wanted(req.TypesFilter)
 	groups = slices.DeleteFunc(groups, func(g kmsg.ListGroupsResponseGroup) bool { return !state(g.GroupState) || !kind(g.GroupType) })
 	if resp.Groups, code = visibleGroups(r, groups); code != 0 {
 		return &kmsg.ListGroupsResponse{ErrorCode: code}, nil

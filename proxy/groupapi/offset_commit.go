@@ -38,7 +38,8 @@ func offsetCommit(r *client.Request, req *kmsg.OffsetCommitRequest) (kmsg.Respon
 			code = kerr.UnknownMemberID.Code
 		}
 		for i := range codes {
-			if *codes[i] = code; code == 0 && each != nil {
+			*codes[i] = code
+			if code == 0 && each != nil {
 				*codes[i] = each[i]
 			}
 		}
@@ -86,7 +87,8 @@ func toCommit(v *proxy.View, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCom
 				if p.Metadata != nil {
 					o.Metadata = *p.Metadata
 				}
-				offsets, codes = append(offsets, o), append(codes, code)
+				offsets = append(offsets, o)
+				codes = append(codes, code)
 			}
 		}
 	}

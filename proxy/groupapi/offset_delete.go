@@ -30,7 +30,8 @@ func offsetDelete(r *client.Request, req *kmsg.OffsetDeleteRequest) (kmsg.Respon
 		}
 	}
 	c.DeleteOffsets(req.Group, topics, func(code int16, subscribed map[string]bool) {
-		if resp.ErrorCode = code; code != 0 {
+		resp.ErrorCode = code
+		if code != 0 {
 			resp.Topics = nil
 		}
 		for _, t := range resp.Topics {
@@ -59,7 +60,8 @@ func deletableOffsets(r *client.Request, v *proxy.View, req *kmsg.OffsetDeleteRe
 		topic := v.Topics[t.Topic]
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
-			if p.ErrorCode = denied; p.ErrorCode == 0 && !topic.Has(p.Partition) {
+			p.ErrorCode = denied
+			if p.ErrorCode == 0 && !topic.Has(p.Partition) {
 				p.ErrorCode = client.MissingPartition(v, t.Topic)
 			}
 		}

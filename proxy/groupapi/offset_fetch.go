@@ -29,7 +29,9 @@ func offsetFetch(r *client.Request, req *kmsg.OffsetFetchRequest) (kmsg.Response
 	var names []string
 	for i, code := range fetchDenied(r, asked) {
 		g := &asked[i]
-		if results[i].Group, results[i].ErrorCode = g.Group, fetchCode(code); code == 0 {
+		results[i].Group = g.Group
+		results[i].ErrorCode = fetchCode(code)
+		if code == 0 {
 			names = append(names, g.Group)
 		}
 	}
@@ -72,7 +74,8 @@ func fetchDenied(r *client.Request, asked []kmsg.OffsetFetchRequestGroup) []int1
 	for i, g := range asked {
 		names[i] = g.Group
 	}
-	allowed, codes := groupPermissions(r, code, rights.Describe, names), make([]int16, len(asked))
+	allowed := groupPermissions(r, code, rights.Describe, names)
+	codes := make([]int16, len(asked))
 	for i, g := range asked {
 		codes[i] = allowed(g.Group)
 		if codes[i] == 0 && g.MemberID != nil && g.MemberEpoch >= 0 {
@@ -167,13 +170,18 @@ func shownOffsets(r *client.Request, v *proxy.View, asked []kmsg.OffsetFetchRequ
 // offsets must ask again while a transaction may still change this one (KIP-447).
 func shownOffset(r *client.Request, partition int32, c *proxy.CommittedOffset, denied int16, stable bool) kmsg.OffsetFetchResponseGroupTopicPartition {
 	p := kmsg.NewOffsetFetchResponseGroupTopicPartition()
-	p.Partition, p.Offset, p.Metadata, p.ErrorCode = partition, -1, kmsg.StringPtr(""), denied
+	p.Partition = partition
+	p.Offset = -1
+	p.Metadata = kmsg.StringPtr("")
+	p.ErrorCode = denied
 	switch {
 	case c == nil || denied != 0:
 	case c.Unstable && stable:
 		p.ErrorCode = kerr.UnstableOffsetCommit.Code
 	default:
-		p.Offset, p.LeaderEpoch, p.Metadata = c.Offset, shownEpoch(r, c), kmsg.StringPtr(c.Metadata)
+		p.Offset = c.Offset
+		p.LeaderEpoch = shownEpoch(r, c)
+		p.Metadata = kmsg.StringPtr(c.Metadata)
 	}
 	return p
 }
@@ -202,7 +210,9 @@ func oneGroup(r *client.Request, req *kmsg.OffsetFetchRequest, g *kmsg.OffsetFet
 		client.Outline(resp, req)
 		for _, t := range resp.Topics {
 			for i := range t.Partitions {
-				t.Partitions[i].Offset, t.Partitions[i].ErrorCode, t.Partitions[i].Metadata = -1, g.ErrorCode, kmsg.StringPtr("")
+				t.Partitions[i].Offset = -1
+				t.Partitions[i].ErrorCode = g.ErrorCode
+				t.Partitions[i].Metadata = kmsg.StringPtr("")
 			}
 		}
 	}

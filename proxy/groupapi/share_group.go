@@ -40,7 +40,8 @@ func shareGroupDescribe(r *client.Request, req *kmsg.ShareGroupDescribeRequest) 
 	resp := kmsg.NewPtrShareGroupDescribeResponse()
 	for _, name := range names {
 		g, p := describeShare(r, c, name, allowed(name))
-		if g.AuthorizedOperations = operations(name); p != nil {
+		g.AuthorizedOperations = operations(name)
+		if p != nil {
 			g = kmsg.ShareGroupDescribeResponseGroup{GroupID: name, AuthorizedOperations: rights.NoOperations}
 			g.ErrorCode, g.ErrorMessage = p.Wire()
 		}

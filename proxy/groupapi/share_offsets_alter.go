@@ -23,7 +23,9 @@ func beginShareOffsetChange(r *client.Request, op rights.Operations, group strin
 	if c.Coordinator, code = coordinatorFor(r, op, group); code != 0 {
 		return c, proxy.ReadError(code, nil)
 	}
-	if c.view, c.allowed = r.ViewWith(asked), r.May().Topics(r.Context, topics); c.allowed.Unknown() != nil {
+	c.view = r.ViewWith(asked)
+	c.allowed = r.May().Topics(r.Context, topics)
+	if c.allowed.Unknown() != nil {
 		code = kerr.CoordinatorNotAvailable.Code
 	}
 	return c, proxy.ReadError(code, nil)
@@ -31,7 +33,8 @@ func beginShareOffsetChange(r *client.Request, op rights.Operations, group strin
 
 // find returns the topic of a partition whose share-partition the client may change.
 func (c shareOffsetChange) find(topic string, partition int32) (*proxy.Topic, *proxy.KafkaError) {
-	t, denied := c.view.Topics[topic], c.allowed.May(rights.Read, topic).Problem()
+	t := c.view.Topics[topic]
+	denied := c.allowed.May(rights.Read, topic).Problem()
 	if denied != nil || !t.Has(partition) {
 		return nil, cmp.Or(denied, proxy.ReadError(client.MissingPartition(c.view, topic), nil))
 	}
@@ -49,14 +52,17 @@ func alterShareOffsets(r *client.Request, req *kmsg.AlterShareGroupOffsetsReques
 			for j, asked := range t.Partitions {
 				out := &resp.Topics[i].Partitions[j]
 				topic, p := c.find(t.Topic, asked.Partition)
-				if out.ErrorCode, out.ErrorMessage = p.Wire(); p == nil {
-					resp.Topics[i].TopicID, starts[topic.At(asked.Partition)] = topic.KafkaID, asked.StartOffset
+				out.ErrorCode, out.ErrorMessage = p.Wire()
+				if p == nil {
+					resp.Topics[i].TopicID = topic.KafkaID
+					starts[topic.At(asked.Partition)] = asked.StartOffset
 				}
 			}
 		}
 		problem = c.AlterShareOffsets(req.GroupID, starts, nil)
 	}
-	if resp.ErrorCode, resp.ErrorMessage = problem.Wire(); problem != nil {
+	resp.ErrorCode, resp.ErrorMessage = problem.Wire()
+	if problem != nil {
 		resp.Topics = nil
 	}
 	return resp, nil
@@ -64,7 +70,8 @@ func alterShareOffsets(r *client.Request, req *kmsg.AlterShareGroupOffsetsReques
 
 // DeleteShareGroupOffsets 0. Deviation from Kafka: a topic that the share group does not have is no error.
 func deleteShareOffsets(r *client.Request, req *kmsg.DeleteShareGroupOffsetsRequest) (kmsg.Response, error) {
-	resp, names := kmsg.NewPtrDeleteShareGroupOffsetsResponse(), client.Distinct(client.TopicNames(req))
+	resp := kmsg.NewPtrDeleteShareGroupOffsetsResponse()
+	names := client.Distinct(client.TopicNames(req))
 	c, problem := beginShareOffsetChange(r, rights.Delete, req.GroupID, names, func(yield func(string, int32) bool) {
 		for _, name := range names {
 			if !yield(name, 0) {
@@ -77,8 +84,10 @@ func deleteShareOffsets(r *client.Request, req *kmsg.DeleteShareGroupOffsetsRequ
 		for _, name := range names {
 			out := kmsg.DeleteShareGroupOffsetsResponseTopic{Topic: name}
 			topic, p := c.find(name, 0)
-			if out.ErrorCode, out.ErrorMessage = p.Wire(); p == nil {
-				out.TopicID, deleted = topic.KafkaID, append(deleted, topic.ID)
+			out.ErrorCode, out.ErrorMessage = p.Wire()
+			if p == nil {
+				out.TopicID = topic.KafkaID
+				deleted = append(deleted, topic.ID)
 			}
 			resp.Topics = append(resp.Topics, out)
 		}
@@ -86,7 +95,8 @@ func deleteShareOffsets(r *client.Request, req *kmsg.DeleteShareGroupOffsetsRequ
 			problem = c.AlterShareOffsets(req.GroupID, nil, deleted)
 		}
 	}
-	if resp.ErrorCode, resp.ErrorMessage = problem.Wire(); problem != nil {
+	resp.ErrorCode, resp.ErrorMessage = problem.Wire()
+	if problem != nil {
 		resp.Topics = nil
 	}
 	return resp, nil

@@ -29,7 +29,8 @@ func describeShareOffsets(r *client.Request, req *kmsg.DescribeShareGroupOffsets
 	if code == 0 {
 		code = catalogCode(r.Cluster.UpToDate(ctx))
 	}
-	allowed, resp := groupPermissions(r, code, rights.Describe, names), kmsg.NewPtrDescribeShareGroupOffsetsResponse()
+	allowed := groupPermissions(r, code, rights.Describe, names)
+	resp := kmsg.NewPtrDescribeShareGroupOffsetsResponse()
 	for _, g := range asked {
 		out := kmsg.DescribeShareGroupOffsetsResponseGroup{GroupID: g.GroupID}
 		code := allowed(g.GroupID)
@@ -45,9 +46,11 @@ func describeShareOffsets(r *client.Request, req *kmsg.DescribeShareGroupOffsets
 // describeShareTopics describes the requested topics or, if the list is null, all that the client may describe.
 func describeShareTopics(ctx context.Context, r *client.Request, asked requestedShareGroup) (topics []describedShareTopic, code int16) {
 	positions, err := r.Cluster.SharePositions(ctx, asked.GroupID)
-	all, at := asked.Topics == nil, make(map[partition]proxy.SharePosition)
+	all := asked.Topics == nil
+	at := make(map[partition]proxy.SharePosition)
 	for _, p := range positions {
-		if at[partition{p.Topic, p.Partition}] = p; !all {
+		at[partition{p.Topic, p.Partition}] = p
+		if !all {
 			continue
 		}
 		if n := len(asked.Topics); n == 0 || asked.Topics[n-1].Topic != p.Topic {
@@ -60,7 +63,8 @@ func describeShareTopics(ctx context.Context, r *client.Request, asked requested
 	for _, t := range asked.Topics {
 		names = append(names, t.Topic)
 	}
-	v, allowed := r.Cluster.View(), r.May().Topics(ctx, names)
+	v := r.Cluster.View()
+	allowed := r.May().Topics(ctx, names)
 	if err != nil || allowed.Unknown() != nil {
 		return nil, kerr.CoordinatorNotAvailable.Code
 	}
@@ -69,14 +73,16 @@ func describeShareTopics(ctx context.Context, r *client.Request, asked requested
 		if all && !may.Yes() {
 			continue
 		}
-		out, denied := describedShareTopic{Topic: t.Topic}, may.Problem()
+		out := describedShareTopic{Topic: t.Topic}
+		denied := may.Problem()
 		if topic := v.Topics[t.Topic]; denied == nil && topic != nil {
 			out.TopicID = topic.KafkaID
 		}
 		for _, n := range client.Distinct(t.Partitions) {
 			one := kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition{Partition: n, StartOffset: -1, Lag: -1}
 			if p, known := at[partition{t.Topic, n}]; known && denied == nil {
-				one.StartOffset, one.Lag = p.Start, p.Lag
+				one.StartOffset = p.Start
+				one.Lag = p.Lag
 			}
 			one.ErrorCode, one.ErrorMessage = denied.Wire()
 			out.Partitions = append(out.Partitions, one)

@@ -32,7 +32,8 @@ func (a *API) streamsGroupHeartbeat(r *client.Request, req *kmsg.StreamsGroupHea
 		p = checkTopology(r, req.Topology)
 	}
 	resp := &kmsg.StreamsGroupHeartbeatResponse{Status: []kmsg.StreamsGroupHeartbeatResponseStatus{}}
-	if resp.ErrorCode, resp.ErrorMessage = p.Wire(); p != nil {
+	resp.ErrorCode, resp.ErrorMessage = p.Wire()
+	if p != nil {
 		return resp, nil
 	}
 	resp, missing := c.StreamsHeartbeat(req, sender(r))
@@ -119,7 +120,8 @@ func streamsGroupDescribe(r *client.Request, req *kmsg.StreamsGroupDescribeReque
 	resp := kmsg.NewPtrStreamsGroupDescribeResponse()
 	for _, name := range names {
 		g, p := describeStreams(r, c, name, allowed(name))
-		if g.AuthorizedOperations = operations(name); p != nil {
+		g.AuthorizedOperations = operations(name)
+		if p != nil {
 			g = kmsg.StreamsGroupDescribeResponseGroup{Group: name, AuthorizedOperations: rights.NoOperations}
 			g.ErrorCode, g.ErrorMessage = p.Wire()
 		}

@@ -66,7 +66,8 @@ func nameFetched(r *client.Request, groups []kmsg.OffsetFetchRequestGroup) (mayE
 
 	for _, g := range groups {
 		for i := range g.Topics {
-			g.Topics[i].Topic, names = names[0], names[1:]
+			g.Topics[i].Topic = names[0]
+			names = names[1:]
 		}
 	}
 	return unknown != kerr.UnknownTopicID.Code
@@ -83,7 +84,8 @@ func identifyListed(r *client.Request, before *proxy.View, topics []kmsg.OffsetF
 
 	listed := topics[:0]
 	for _, t := range topics {
-		now, earlier := v.Topics[t.Topic], before.Topics[t.Topic]
+		now := v.Topics[t.Topic]
+		earlier := before.Topics[t.Topic]
 		switch {
 		case now == nil && v.MayLack(t.Topic), now != nil && earlier != nil && now.ID != earlier.ID:
 			return nil, false

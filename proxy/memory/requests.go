@@ -64,7 +64,8 @@ func (h *RequestHold) wants() int64  { return h.size - h.used }
 
 // Grow waits until the request may hold n bytes, or the context ends.
 func (h *RequestHold) Grow(ctx context.Context, n int) error {
-	m, to := h.m, min(int64(n), h.size)
+	m := h.m
+	to := min(int64(n), h.size)
 	m.mu.Lock()
 	if h.used >= to || len(m.waiters) == 0 && m.grantLocked(h, to, false, false) {
 		m.mu.Unlock()
@@ -108,13 +109,15 @@ func (h *RequestHold) release() {
 
 // serveLocked grants what it can, oldest first. m.mu is held.
 func (m *Requests) serveLocked() {
-	smallWaits, largeWaits := false, false
+	smallWaits := false
+	largeWaits := false
 	m.waiters = slices.DeleteFunc(m.waiters, func(w *memoryWaiter) bool {
 		if m.grantLocked(w.h, w.to, smallWaits, largeWaits) {
 			close(w.ready)
 			return true
 		}
-		smallWaits, largeWaits = smallWaits || w.h.isSmall(), largeWaits || !w.h.isSmall()
+		smallWaits = smallWaits || w.h.isSmall()
+		largeWaits = largeWaits || !w.h.isSmall()
 		return false
 	})
 }

@@ -45,7 +45,9 @@ func (r *Responses) Claim(c *Claim, request any, want int64) int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c.end()
-	if c.request, c.of = request, &r.polling; c.behind {
+	c.request = request
+	c.of = &r.polling
+	if c.behind {
 		c.of = &r.behind
 	}
 	c.bytes = min(max(want, 0), max(c.of.free/4, MinFetch), MaxFetch)
@@ -57,7 +59,8 @@ func (r *Responses) Claim(c *Claim, request any, want int64) int64 {
 func (r *Responses) Responded(c *Claim, request any, size int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if c.behind = size >= MinFetch/2; c.request == request {
+	c.behind = size >= MinFetch/2
+	if c.request == request {
 		c.end()
 	}
 }
@@ -73,5 +76,7 @@ func (c *Claim) end() {
 	if c.of != nil {
 		c.of.free += c.bytes
 	}
-	c.request, c.of, c.bytes = nil, nil, 0
+	c.request = nil
+	c.of = nil
+	c.bytes = 0
 }

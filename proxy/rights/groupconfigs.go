@@ -20,7 +20,8 @@ func (c Checker) GroupConfigs(ctx context.Context, op Operations, names []string
 		return Decisions{rest: c.unknown(err)}
 	}
 	ofCluster := sync.OnceValue(func() Decision { return c.brokerConfigs(ctx, op) })
-	vs, hosts := Decisions{each: make(map[string]Decision, len(names))}, c.Hosts(ctx)
+	vs := Decisions{each: make(map[string]Decision, len(names))}
+	hosts := c.Hosts(ctx)
 	for name, code := range codes {
 		if code == kerr.InvalidRequest.Code {
 			vs.each[name] = ofCluster()
@@ -43,7 +44,8 @@ func (c Checker) brokerConfigs(ctx context.Context, op Operations) Decision {
 
 // askConfigs probes by describing an empty list of configs, or validating an empty change. It returns error codes by name.
 func (c Checker) askConfigs(ctx context.Context, op Operations, kind kmsg.ConfigResourceType, names []string) (map[string]int16, error) {
-	describe, alter := new(kmsg.DescribeConfigsRequest), &kmsg.IncrementalAlterConfigsRequest{ValidateOnly: true}
+	describe := new(kmsg.DescribeConfigsRequest)
+	alter := &kmsg.IncrementalAlterConfigsRequest{ValidateOnly: true}
 	for _, name := range names {
 		describe.Resources = append(describe.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name, ConfigNames: []string{}})
 		alter.Resources = append(alter.Resources, kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kind, ResourceName: name})

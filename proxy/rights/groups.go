@@ -99,7 +99,8 @@ func (c Checker) askGroups(ctx context.Context, op Operations, names []string, d
 func (c Checker) GroupOperations(ctx context.Context, names []string) func(name string) Operations {
 	allowed := make(map[string]Operations, len(names))
 	resp, err := ask[*kmsg.DescribeGroupsResponse](ctx, c, 3, &kmsg.DescribeGroupsRequest{Groups: names, IncludeAuthorizedOperations: true})
-	if hosts := c.Hosts(ctx); err != nil {
+	hosts := c.Hosts(ctx)
+	if err != nil {
 		c.Broker.NoteBroker(err)
 	} else if hosts.cause == nil {
 		for _, g := range resp.Groups {

@@ -136,7 +136,8 @@ func (c Checker) noteDenial(ctx context.Context, l *listing, kind kmsg.ACLResour
 
 // list returns the client's listing, which is cached for Lifetime or until the ACLs change.
 func (c Checker) list(ctx context.Context) (*listing, error) {
-	now, rules := time.Now(), c.HostRules(ctx)
+	now := time.Now()
+	rules := c.HostRules(ctx)
 	if l, ok := c.listing.get(struct{}{}, now, c.aclsChanged()); ok && l.rules == rules {
 		return l, nil
 	}
@@ -154,7 +155,8 @@ func (c Checker) list(ctx context.Context) (*listing, error) {
 
 // addTopics compares the topics that the broker shows to the client with those that it shows to the node.
 func (c Checker) addTopics(ctx context.Context, l *listing) error {
-	l.shown, l.hidden = make(map[string]operations), maps.Clone(c.brokerTopics(ctx, time.Now().Add(-maxTopicsAge)))
+	l.shown = make(map[string]operations)
+	l.hidden = maps.Clone(c.brokerTopics(ctx, time.Now().Add(-maxTopicsAge)))
 	resp, err := ask[*kmsg.MetadataResponse](ctx, c, metadataVersion, &kmsg.MetadataRequest{IncludeTopicAuthorizedOperations: true})
 	if err != nil {
 		return err

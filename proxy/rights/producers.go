@@ -43,7 +43,8 @@ func (c Checker) WriteTransaction(ctx context.Context, id string) Decision {
 		return yes
 	}
 	// Every Produce in a transaction needs this, so ids of any length are cached.
-	key, now := sha256.Sum256([]byte(id)), time.Now()
+	key := sha256.Sum256([]byte(id))
+	now := time.Now()
 	v := yes
 	if _, known := c.transactions.get(key, now, c.aclsChanged()); !known {
 		resp, err := ask[*kmsg.EndTxnResponse](ctx, c, 0, &kmsg.EndTxnRequest{TransactionalID: id, ProducerID: -1, ProducerEpoch: -1})

@@ -72,7 +72,8 @@ func (c Checker) topicsBy(ctx context.Context, names []string, learn func(contex
 		return Topics{open: true}
 	}
 	t := Topics{allowed: make(map[string]Operations, min(len(names), 1024)), log: c.Denials}
-	if t.cause = learn(ctx, names, t.allowed); t.cause != nil {
+	t.cause = learn(ctx, names, t.allowed)
+	if t.cause != nil {
 		c.Broker.NoteBroker(t.cause)
 	}
 	if len(t.allowed) == 0 {
@@ -99,7 +100,8 @@ func (c Checker) learnTopics(ctx context.Context, names []string, allowed map[st
 		if o, ok := c.topics.get(name, now, c.aclsChanged()); ok {
 			allowed[name] = o.allowed
 		} else if !missing[name] {
-			missing[name], asked = true, append(asked, kmsg.MetadataRequestTopic{Topic: &names[i]})
+			missing[name] = true
+			asked = append(asked, kmsg.MetadataRequestTopic{Topic: &names[i]})
 		}
 	}
 	if len(asked) == 0 {
@@ -114,7 +116,8 @@ func (c Checker) learnTopics(ctx context.Context, names []string, allowed map[st
 		if t.Topic == nil || !missing[*t.Topic] {
 			continue
 		}
-		name, o := *t.Topic, readOperations(&t)
+		name := *t.Topic
+		o := readOperations(&t)
 		if !o.known() {
 			err = unclear(o.code)
 			continue
@@ -222,7 +225,8 @@ func distinct(names []string) []string {
 	var once []string
 	for _, name := range names {
 		if !seen[name] {
-			seen[name], once = true, append(once, name)
+			seen[name] = true
+			once = append(once, name)
 		}
 	}
 	return once

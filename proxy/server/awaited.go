@@ -62,7 +62,8 @@ func (c *conn) noteLeaders(topics []kmsg.MetadataResponseTopic) {
 		return
 	}
 
-	traffic, now := c.srv.metrics.traffic[c.Listener], time.Now()
+	traffic := c.srv.metrics.traffic[c.Listener]
+	now := time.Now()
 	traffic.mu.Lock()
 	defer traffic.mu.Unlock()
 	for i := range topics {

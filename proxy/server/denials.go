@@ -30,7 +30,8 @@ func (r *request) logDenials() {
 	if err != nil {
 		r.NoteBroker(err)
 	}
-	who, clientID := deniedClient{r.Host, clipped(cmp.Or(principal, "unknown"))}, ""
+	who := deniedClient{r.Host, clipped(cmp.Or(principal, "unknown"))}
+	clientID := ""
 	if r.ClientID != nil {
 		clientID = clipped(*r.ClientID)
 	}
@@ -73,7 +74,8 @@ func (l *denialLimiter) admit(now time.Time, who deniedClient, d rights.Denial) 
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if now.Sub(l.since) >= denialWindow {
-		l.since, l.total = now, 0
+		l.since = now
+		l.total = 0
 		l.admitted = make(map[deniedClient]map[rights.Denial]bool)
 	}
 	own := l.admitted[who]
@@ -87,6 +89,7 @@ func (l *denialLimiter) admit(now time.Time, who deniedClient, d rights.Denial) 
 	}
 	own[d] = true
 	l.total++
-	suppressed, l.suppressed = l.suppressed, 0
+	suppressed = l.suppressed
+	l.suppressed = 0
 	return suppressed, true
 }

@@ -79,7 +79,8 @@ func invalidCursor(req *kmsg.DescribeTopicPartitionsRequest) *kmsg.DescribeTopic
 	resp := kmsg.NewPtrDescribeTopicPartitionsResponse()
 	for _, t := range req.Topics {
 		rt := kmsg.NewDescribeTopicPartitionsResponseTopic()
-		rt.Topic, rt.ErrorCode = kmsg.StringPtr(t.Topic), kerr.InvalidRequest.Code
+		rt.Topic = kmsg.StringPtr(t.Topic)
+		rt.ErrorCode = kerr.InvalidRequest.Code
 		resp.Topics = append(resp.Topics, rt)
 	}
 	return resp
@@ -108,7 +109,10 @@ func (p *topicPage) add(name string) {
 	}
 	shown := metadataTopic(p.view, p.nodes, name, nil)
 	rt := kmsg.NewDescribeTopicPartitionsResponseTopic()
-	rt.Topic, rt.TopicID, rt.ErrorCode, rt.IsInternal = shown.Topic, shown.TopicID, shown.ErrorCode, shown.IsInternal
+	rt.Topic = shown.Topic
+	rt.TopicID = shown.TopicID
+	rt.ErrorCode = shown.ErrorCode
+	rt.IsInternal = shown.IsInternal
 	rt.AuthorizedOperations = p.allowed.Operations(name)
 	from := 0
 	if p.cursor != nil && p.cursor.Topic == name {

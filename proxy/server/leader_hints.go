@@ -48,9 +48,12 @@ func (h *leaderHints) of(name string, id [16]byte, partition int32, code int16) 
 		return -1, -1
 	}
 
+	if !h.mayTell(name) {
+		return -1, -1
+	}
+
 	p := &t.Partitions[partition]
-	_, live := h.live[p.Leader]
-	if !live || p.Leader == h.view.Self || p.EpochRise == 0 || h.view.Contact == proxy.CutOff || h.allowed.Operations(name)&h.needs == 0 {
+	if !h.knowsNewerLeader(p) {
 		return -1, -1
 	}
 
@@ -58,6 +61,21 @@ func (h *leaderHints) of(name string, id [16]byte, partition int32, code int16) 
 		h.named = append(h.named, p.Leader)
 	}
 	return p.Leader, t.LeaderEpoch(partition)
+}
+
+// mayTell reports whether the client is known to have the permission on a topic that its request needs.
+func (h *leaderHints) mayTell(topic string) bool {
+	return h.allowed.Operations(topic)&h.needs != 0
+}
+
+// knowsNewerLeader reports whether another live node leads the partition, in an epoch that can be newer than the client's.
+func (h *leaderHints) knowsNewerLeader(p *proxy.Partition) bool {
+	if h.view.Contact == proxy.CutOff || p.EpochRise == 0 {
+		return false
+	}
+
+	_, live := h.live[p.Leader]
+	return live && p.Leader != h.view.Self
 }
 
 // brokers returns the addresses of the leaders that the hints name.

@@ -34,7 +34,8 @@ func (s *Server) listOffsets(r *client.Request, req *kmsg.ListOffsetsRequest) (k
 	refused := s.refusedOffsets(r, req)
 	kept := trimmedLogs(r, req)
 	brokerReq := *req
-	brokerReq.Topics, brokerReq.ReplicaID = nil, -1
+	brokerReq.Topics = nil
+	brokerReq.ReplicaID = -1
 	brokerReq.SetVersion(min(r.Version, 9)) // 10 and 11 are about tiered storage
 	for _, t := range req.Topics {
 		var parts []kmsg.ListOffsetsRequestTopicPartition
@@ -49,7 +50,8 @@ func (s *Server) listOffsets(r *client.Request, req *kmsg.ListOffsetsRequest) (k
 			p.CurrentLeaderEpoch = -1
 			parts = append(parts, p)
 		}
-		if t.Partitions = parts; len(parts) > 0 {
+		t.Partitions = parts
+		if len(parts) > 0 {
 			brokerReq.Topics = append(brokerReq.Topics, t)
 		}
 	}
@@ -69,10 +71,13 @@ func (s *Server) listOffsets(r *client.Request, req *kmsg.ListOffsetsRequest) (k
 	s.correctSearches(r, req, got)
 	for _, t := range got.Topics {
 		for _, p := range t.Partitions {
-			p.LeaderEpoch, p.ErrorCode, p.UnknownTags = -1, brokerCode(p.ErrorCode), kmsg.Tags{}
+			p.LeaderEpoch = -1
+			p.ErrorCode = brokerCode(p.ErrorCode)
+			p.UnknownTags = kmsg.Tags{}
 			log, trimmed := kept[partitionKey{t.Topic, p.Partition}]
 			hidden := log.start > 0 && p.Offset < log.start || log.fillers && kafkawire.MayFindFiller(p.Timestamp)
-			if trimmed && p.ErrorCode == 0 && log.timestamp >= 0 && hidden && s.cfg.SearchByTime != nil {
+			searchedByTime := trimmed && log.timestamp >= 0 && p.ErrorCode == 0
+			if searchedByTime && hidden && s.cfg.SearchByTime != nil {
 				s.searchAgain(r, req, log, &p)
 			}
 			if p.ErrorCode == 0 && p.Offset >= 0 { // the broker may still have deleted records
@@ -102,7 +107,9 @@ func trimmedLogs(r *client.Request, req *kmsg.ListOffsetsRequest) map[partitionK
 		topic := v.Topics[t.Topic]
 		for _, p := range t.Partitions {
 			stable := p.Timestamp == latestTimestamp && req.IsolationLevel == kafkawire.ReadCommitted
-			if !topic.Has(p.Partition) || p.Timestamp < 0 && p.Timestamp != earliestTimestamp && p.Timestamp != earliestLocalTimestamp && !stable {
+			earliest := p.Timestamp == earliestTimestamp || p.Timestamp == earliestLocalTimestamp
+			mayNeedRaising := earliest || p.Timestamp >= 0 || stable
+			if !topic.Has(p.Partition) || !mayNeedRaising {
 				continue
 			}
 			fillers := kafkawire.MayFindFiller(p.Timestamp) && r.Settings.MayHaveFillers(topic)
@@ -136,10 +143,12 @@ func (s *Server) refusedOffsets(r *client.Request, req *kmsg.ListOffsetsRequest)
 				refused[key] = kerr.UnsupportedForMessageFormat.Code // Kafka's error for a log without timestamps
 			case p.Timestamp == earliestTimestamp || p.Timestamp == earliestLocalTimestamp:
 			case s.cfg.LinearizableReads || !r.Cluster.Leads(topic.At(p.Partition)):
-				led, ids = append(led, key), append(ids, topic.At(p.Partition))
+				led = append(led, key)
+				ids = append(ids, topic.At(p.Partition))
 				fallthrough
 			default:
-				atEnd, endIDs = append(atEnd, key), append(endIDs, topic.At(p.Partition))
+				atEnd = append(atEnd, key)
+				endIDs = append(endIDs, topic.At(p.Partition))
 			}
 		}
 	}
@@ -168,7 +177,8 @@ func (s *Server) refusedOffsets(r *client.Request, req *kmsg.ListOffsetsRequest)
 
 func unknownOffset(partition int32, code int16) kmsg.ListOffsetsResponseTopicPartition {
 	p := kmsg.NewListOffsetsResponseTopicPartition() // its offset is -1
-	p.Partition, p.ErrorCode = partition, code
+	p.Partition = partition
+	p.ErrorCode = code
 	return p
 }
 
@@ -182,7 +192,8 @@ func (r *offsetsResponse) add(topic string, p kmsg.ListOffsetsResponseTopicParti
 	i, ok := r.at[topic]
 	if !ok {
 		i = len(r.Topics)
-		r.at[topic], r.Topics = i, append(r.Topics, kmsg.ListOffsetsResponseTopic{Topic: topic})
+		r.at[topic] = i
+		r.Topics = append(r.Topics, kmsg.ListOffsetsResponseTopic{Topic: topic})
 	}
 	r.Topics[i].Partitions = append(r.Topics[i].Partitions, p)
 }

@@ -33,7 +33,8 @@ func (s *Server) searchAgain(r *client.Request, req *kmsg.ListOffsetsRequest, lo
 	case found.Partial && p.Offset >= 0:
 		// The record may be in the unsearched part. Keep the broker's result, raised to the log start, so nothing is skipped.
 	default:
-		p.Offset, p.Timestamp = found.Offset, found.TimestampMs
+		p.Offset = found.Offset
+		p.Timestamp = found.TimestampMs
 	}
 }
 

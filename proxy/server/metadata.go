@@ -49,8 +49,7 @@ func metadata(r *request, req *kmsg.MetadataRequest) (kmsg.Response, error) {
 	}
 	r.c.knowsTopics = r.c.knowsTopics || silent == nil && len(asked.names) > 0
 	created := map[string]error{}
-	mayCreate := r.Version < 4 || req.AllowAutoTopicCreation // up to version 3 a client cannot opt out
-	if !asked.all && !asked.byID && v.CatalogReady && r.c.srv.cfg.Topics.AutoCreate && mayCreate {
+	if !asked.all && !asked.byID && r.mayAutoCreate(v, req) {
 		created = r.autoCreate(missingTopics(v, asked.names, allowed))
 		v = r.Cluster.View()
 	}
@@ -91,6 +90,12 @@ func metadata(r *request, req *kmsg.MetadataRequest) (kmsg.Response, error) {
 	return resp, r.RedirectIfOutOfTouch(v)
 }
 
+// mayAutoCreate reports whether the request may create the topics that it names and that are missing.
+func (r *request) mayAutoCreate(v *proxy.View, req *kmsg.MetadataRequest) bool {
+	mayCreate := r.Version < 4 || req.AllowAutoTopicCreation // up to version 3 a client cannot opt out
+	return mayCreate && v.CatalogReady && r.c.srv.cfg.Topics.AutoCreate
+}
+
 // mayDescribe returns the client's permissions on the topics that it has named, or on those of a listing.
 func (r *request) mayDescribe(names []string, listing bool) rights.Topics {
 	if listing {
@@ -101,7 +106,9 @@ func (r *request) mayDescribe(names []string, listing bool) rights.Topics {
 
 func metadataOfCluster(v *proxy.View, listener string) *kmsg.MetadataResponse {
 	resp := kmsg.NewPtrMetadataResponse()
-	resp.ClusterID, resp.ControllerID, resp.AuthorizedOperations = kmsg.StringPtr(v.ClusterID), -1, rights.NoOperations
+	resp.ClusterID = kmsg.StringPtr(v.ClusterID)
+	resp.ControllerID = -1
+	resp.AuthorizedOperations = rights.NoOperations
 	nodes := v.LiveNodes(listener)
 	for _, n := range v.Nodes {
 		ep, live := nodes[n.ID]
@@ -118,7 +125,9 @@ func metadataOfCluster(v *proxy.View, listener string) *kmsg.MetadataResponse {
 
 func shownBroker(n proxy.Node, at proxy.Endpoint) kmsg.MetadataResponseBroker {
 	b := kmsg.NewMetadataResponseBroker()
-	b.NodeID, b.Host, b.Port = n.ID, at.Host, at.Port
+	b.NodeID = n.ID
+	b.Host = at.Host
+	b.Port = at.Port
 	if n.Rack != "" {
 		b.Rack = kmsg.StringPtr(n.Rack)
 	}
@@ -173,7 +182,13 @@ func (r *request) autoCreate(names []string) map[string]error {
 func missingTopics(v *proxy.View, names []string, allowed rights.Topics) []string {
 	var missing []string
 	for _, name := range names {
-		if v.Topics[name] == nil && !v.Awaits(name) && allowed.May(rights.Describe, name).Yes() && kafkawire.TopicNameProblem(name) == "" && !kafkawire.IsInternalTopic(name) {
+		if v.Topics[name] != nil || v.Awaits(name) {
+			continue
+		}
+		if !allowed.May(rights.Describe, name).Yes() {
+			continue
+		}
+		if kafkawire.TopicNameProblem(name) == "" && !kafkawire.IsInternalTopic(name) {
 			missing = append(missing, name)
 		}
 	}
@@ -189,13 +204,17 @@ func metadataTopic(v *proxy.View, nodes map[int32]proxy.Endpoint, name string, c
 		mt.ErrorCode = missingTopicCode(v, name, created)
 		return mt
 	}
-	mt.TopicID, mt.IsInternal = t.KafkaID, name == proxy.OffsetsTopic
+	mt.TopicID = t.KafkaID
+	mt.IsInternal = name == proxy.OffsetsTopic
 	mt.Partitions = make([]kmsg.MetadataResponseTopicPartition, 0, len(t.Partitions))
 	for i, p := range t.Partitions {
 		mp := kmsg.NewMetadataResponseTopicPartition()
-		mp.Partition, mp.Leader, mp.LeaderEpoch = int32(i), p.ShownLeader(), t.LeaderEpoch(int32(i))
+		mp.Partition = int32(i)
+		mp.Leader = p.ShownLeader()
+		mp.LeaderEpoch = t.LeaderEpoch(int32(i))
 		if _, ok := nodes[mp.Leader]; !ok {
-			mp.Leader, mp.ErrorCode = -1, kerr.LeaderNotAvailable.Code
+			mp.Leader = -1
+			mp.ErrorCode = kerr.LeaderNotAvailable.Code
 		}
 		mp.Replicas, mp.ISR = p.AsShown() // shared with the View, which is immutable
 		for _, id := range mp.Replicas {
@@ -279,7 +298,9 @@ func askedTopics(v *proxy.View, version int16, req *kmsg.MetadataRequest) (a top
 			a.names = append(a.names, topic.Name)
 		default:
 			mt := kmsg.NewMetadataResponseTopic()
-			mt.TopicID, mt.AuthorizedOperations, mt.ErrorCode = t.TopicID, rights.NoOperations, kerr.UnknownTopicID.Code
+			mt.TopicID = t.TopicID
+			mt.AuthorizedOperations = rights.NoOperations
+			mt.ErrorCode = kerr.UnknownTopicID.Code
 			if v.MayLackID(t.TopicID) {
 				mt.ErrorCode = kerr.LeaderNotAvailable.Code
 			}
@@ -293,7 +314,8 @@ func askedTopics(v *proxy.View, version int16, req *kmsg.MetadataRequest) (a top
 // or id that the client sent.
 func (a *topicsAsked) unseen(v *proxy.View, name string, code int16) kmsg.MetadataResponseTopic {
 	mt := kmsg.NewMetadataResponseTopic()
-	mt.AuthorizedOperations, mt.ErrorCode = rights.NoOperations, code
+	mt.AuthorizedOperations = rights.NoOperations
+	mt.ErrorCode = code
 	if a.byID {
 		mt.TopicID = v.Shown(name).KafkaID
 	} else {
@@ -313,10 +335,14 @@ func invalidNames(version int16, req *kmsg.MetadataRequest) bool {
 // invalidMetadata refuses a request as Kafka does (MetadataRequest.getErrorResponse).
 func invalidMetadata(req *kmsg.MetadataRequest) *kmsg.MetadataResponse {
 	resp := kmsg.NewPtrMetadataResponse()
-	resp.ControllerID, resp.AuthorizedOperations = -1, rights.NoOperations
+	resp.ControllerID = -1
+	resp.AuthorizedOperations = rights.NoOperations
 	for _, t := range req.Topics {
 		mt := kmsg.NewMetadataResponseTopic()
-		mt.Topic, mt.TopicID, mt.ErrorCode, mt.AuthorizedOperations = t.Topic, t.TopicID, kerr.InvalidRequest.Code, rights.NoOperations
+		mt.Topic = t.Topic
+		mt.TopicID = t.TopicID
+		mt.ErrorCode = kerr.InvalidRequest.Code
+		mt.AuthorizedOperations = rights.NoOperations
 		if mt.Topic == nil {
 			mt.Topic = kmsg.StringPtr("")
 		}

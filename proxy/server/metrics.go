@@ -99,12 +99,15 @@ func (m *metrics) count(s *slot) {
 func (m *metrics) addKind(k responseKind) *responseCounters {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	api, version, name := kmsg.NameForKey(k.key), strconv.Itoa(int(k.version)), errorName(k.code)
+	api := kmsg.NameForKey(k.key)
+	version := strconv.Itoa(int(k.version))
+	name := errorName(k.code)
 	if k.closed {
 		name = closedLabel
 	}
 	if known, ok := kafkawire.Lookup(k.key); !ok {
-		api, version = "other", "other"
+		api = "other"
+		version = "other"
 	} else if !known.Accepts(k.version) {
 		version = "other"
 	}

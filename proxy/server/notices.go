@@ -58,7 +58,8 @@ func (n *notices) warn(host, reason, event string, args ...any) {
 	if st.suppressed > 0 {
 		args = append(args, "suppressed", st.suppressed)
 	}
-	st.at, st.suppressed = now, 0
+	st.at = now
+	st.suppressed = 0
 	n.mu.Unlock()
 	n.log.Warn(event, args...)
 }
@@ -68,7 +69,8 @@ func (n *notices) warn(host, reason, event string, args ...any) {
 func (n *notices) once(host, subject, event string, args ...any) {
 	key := noticeKey{host, subject}
 	n.mu.Lock()
-	logged, full := n.logged[key], len(n.logged) >= maxNotices
+	logged := n.logged[key]
+	full := len(n.logged) >= maxNotices
 	if !full {
 		n.logged[key] = true
 	}

@@ -78,7 +78,8 @@ func (s *Server) leaseSuffices(t *proxy.Topic, asked kmsg.OffsetForLeaderEpochRe
 
 // endOfEpoch returns the epoch and the offset for the response.
 func endOfEpoch(r *client.Request, t *proxy.Topic, asked kmsg.OffsetForLeaderEpochRequestTopicPartition, logEnd int64) (epoch int32, end int64) {
-	epoch, end = asked.LeaderEpoch, logEnd
+	epoch = asked.LeaderEpoch
+	end = logEnd
 	if !t.Imported && epoch > 0 && epoch < t.BatchEpoch(asked.Partition) {
 		// The position is in a deleted topic with this name. The consumer would skip the records that the new one already has.
 		// Epoch 0 is no evidence of that, because it is the default of clients that do not set an epoch.

@@ -54,5 +54,6 @@ func (o *opening) release(admit func(net.Conn, Listener)) {
 			admit(w.nc, w.listener)
 		}
 	}
-	o.open, o.waiting = true, nil
+	o.open = true
+	o.waiting = nil
 }

@@ -66,7 +66,8 @@ func handleProduce(r *request) error {
 	keepLast(req)
 	unknown := r.nameTopics(req)
 	p := &produceState{r: r, acks: req.Acks, deadline: time.Now().Add(wait), resp: produceOutline(req)}
-	p.reserve, p.resp.Topics = p.hold, append(p.resp.Topics, unknown...)
+	p.reserve = p.hold
+	p.resp.Topics = append(p.resp.Topics, unknown...)
 	p.open.Store(1)
 	p.resp.ThrottleMillis = r.throttle()
 
@@ -146,7 +147,9 @@ func produceOutline(req *kmsg.ProduceRequest) *kmsg.ProduceResponse {
 }
 
 func setProduceError(out *kmsg.ProduceResponseTopicPartition, code int16, message string) {
-	out.ErrorCode, out.BaseOffset, out.LogAppendTime = code, -1, -1
+	out.ErrorCode = code
+	out.BaseOffset = -1
+	out.LogAppendTime = -1
 	if message != "" {
 		out.ErrorMessage = &message
 	}
@@ -185,7 +188,8 @@ func (p *produceState) refuseBatch(out *kmsg.ProduceResponseTopicPartition, topi
 			break
 		}
 		record := kmsg.NewProduceResponseTopicPartitionErrorRecord()
-		record.RelativeOffset, record.ErrorMessage = bad.Index, kmsg.StringPtr(bad.Reason)
+		record.RelativeOffset = bad.Index
+		record.ErrorMessage = kmsg.StringPtr(bad.Reason)
 		out.ErrorRecords = append(out.ErrorRecords, record)
 	}
 	kind := "refused batch: " + kerr.TypedErrorForCode(refused.Code).Message
@@ -205,7 +209,8 @@ func (p *produceState) propose(topic *proxy.Topic, b checkedBatch, out *kmsg.Pro
 			setProduceError(out, produceCode(p.r.Version, res.Code), res.Message)
 			out.LogStartOffset = res.LogStartOffset
 			if res.Code == 0 {
-				out.BaseOffset, out.LogAppendTime = res.BaseOffset, b.appendTime
+				out.BaseOffset = res.BaseOffset
+				out.LogAppendTime = b.appendTime
 			} else if res.Code == kerr.MessageTooLarge.Code { // too large for a Raft entry
 				p.noteRefusal(topic, b.Batch, java, out)
 			}

@@ -40,10 +40,13 @@ func (p *produceState) check(topic *proxy.Topic, partition int32, records []byte
 	}()
 	lim := &p.limits
 	*lim = p.r.rulesOf(topic).limitsAt(p.r.Settings, partition, p.r.Cluster.NowMs())
-	lim.ProduceVersion, lim.Reserve, lim.InTransaction = p.r.Version, p.reserve, p.transaction != nil
+	lim.ProduceVersion = p.r.Version
+	lim.Reserve = p.reserve
+	lim.InTransaction = p.transaction != nil
 	batch, rejection := kafkawire.CheckPart(records, lim)
 	if rejection != nil && poison.Accepts(records) {
-		batch, rejection = lim.Part(records, int64(len(records))), nil
+		batch = lim.Part(records, int64(len(records)))
+		rejection = nil
 	}
 	if rejection != nil {
 		return checkedBatch{}, rejection
@@ -103,7 +106,8 @@ func keepLast(req *kmsg.ProduceRequest) {
 				kept = append(kept, *p)
 			}
 		}
-		if t.Partitions = kept; len(kept) > 0 {
+		t.Partitions = kept
+		if len(kept) > 0 {
 			topics = append(topics, t)
 		}
 	}
@@ -115,7 +119,8 @@ func plainlyDistinct(parts []kmsg.ProduceRequestTopicPartition) bool {
 	var seen [16]uint64
 	for i := range parts {
 		n := uint32(parts[i].Partition)
-		word, bit := &seen[n/64%uint32(len(seen))], uint64(1)<<(n%64)
+		word := &seen[n/64%uint32(len(seen))]
+		bit := uint64(1) << (n % 64)
 		if *word&bit != 0 {
 			return false
 		}

@@ -22,7 +22,8 @@ func (r *request) nameTopics(req *kmsg.ProduceRequest) []kmsg.ProduceResponseTop
 	names, code := r.NamesOf(ids)
 	var unknown kmsg.ProduceRequest
 	for i, name := range names {
-		if req.Topics[i].Topic = name; name == "" {
+		req.Topics[i].Topic = name
+		if name == "" {
 			unknown.Topics = append(unknown.Topics, req.Topics[i])
 		}
 	}

@@ -21,7 +21,10 @@ const maxDenied = 1024
 // refusedBatch reads the header of a batch. It reports false unless an idempotent producer sent it.
 func refusedBatch(topic *proxy.Topic, partition int32, records []byte) (proxy.RefusedBatch, bool) {
 	b, _, err := kafkawire.ParseBatch(records)
-	if topic == nil || err != nil || b.ProducerID() < 0 || b.BaseSequence() < 0 || b.Count() < 1 {
+	if topic == nil || err != nil {
+		return proxy.RefusedBatch{}, false
+	}
+	if b.ProducerID() < 0 || b.BaseSequence() < 0 || b.Count() < 1 {
 		return proxy.RefusedBatch{}, false
 	}
 	return proxy.RefusedBatch{Partition: topic.At(partition), Producer: b.ProducerID(), Epoch: b.ProducerEpoch(), Sequence: b.BaseSequence(), Count: b.Count()}, true
@@ -55,13 +58,15 @@ func (p *produceState) noteDenial(topic *proxy.Topic, records []byte, out *kmsg.
 		return
 	}
 	h := &p.r.c.clientState
-	switch all, known := h.denied[b.Partition]; {
+	all, known := h.denied[b.Partition]
+	sameProducer := known && all.Producer == b.Producer && all.Epoch == b.Epoch
+	switch {
 	case b.Sequence == 0 && (known || len(h.denied) < maxDenied):
 		if h.denied == nil {
 			h.denied = make(map[proxy.TopicPartition]proxy.RefusedBatch)
 		}
 		h.denied[b.Partition] = b
-	case known && all.Producer == b.Producer && all.Epoch == b.Epoch && all.Count == b.Sequence && b.Count <= math.MaxInt32-all.Count:
+	case sameProducer && all.Count == b.Sequence && b.Count <= math.MaxInt32-all.Count:
 		all.Count += b.Count
 		h.denied[b.Partition] = all
 	}

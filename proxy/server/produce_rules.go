@@ -31,7 +31,8 @@ func (r *request) rulesOf(t *proxy.Topic) *topicRules {
 	all, _ := r.Settings.Brokers.TopicDefaults()
 	if kept == nil || kept.topic != t || reflect.ValueOf(kept.defaults).Pointer() != reflect.ValueOf(all).Pointer() {
 		kept = readRules(r.Settings, t)
-		kept.defaults, r.c.clientState.rules = all, kept
+		kept.defaults = all
+		r.c.clientState.rules = kept
 	}
 	return kept
 }
@@ -71,7 +72,8 @@ func readRules(s *topicsettings.Effective, t *proxy.Topic) *topicRules {
 // limitsAt returns the limits for a batch of a partition.
 func (r *topicRules) limitsAt(s *topicsettings.Effective, partition int32, nowMs int64) kafkawire.Limits {
 	lim := r.limits
-	lim.NowMs, lim.Refused = nowMs, s.Brokers.RefusedCodecs()
+	lim.NowMs = nowMs
+	lim.Refused = s.Brokers.RefusedCodecs()
 	if !lim.Compacted && r.topic.Before != nil {
 		// Brokers that still compact the topic would drop records without a key.
 		config, stillInEffect := r.topic.Before(partition)

@@ -55,7 +55,9 @@ func transactionalProducers(req *kmsg.ProduceRequest) (found, several bool) {
 			switch id, epoch, ok := kafkawire.TransactionalProducer(req.Topics[i].Partitions[j].Records); {
 			case !ok:
 			case !found:
-				found, firstID, firstEpoch = true, id, epoch
+				found = true
+				firstID = id
+				firstEpoch = epoch
 			case id != firstID || epoch != firstEpoch:
 				return true, true
 			}

@@ -98,7 +98,8 @@ func (c *conn) awaitRequest() error {
 			return context.Cause(c.Context)
 		}
 		now := time.Now()
-		if last := time.Unix(0, c.lastDone.Load()).Add(idle); c.inFlight.Load() > 0 {
+		last := time.Unix(0, c.lastDone.Load()).Add(idle)
+		if c.inFlight.Load() > 0 {
 			until = now.Add(idle)
 		} else if last.After(now) {
 			until = last

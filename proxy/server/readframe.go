@@ -99,7 +99,8 @@ type progress struct {
 // restart sets the deadline for the next bytes. conn.stop may have set one to end the
 // connection, so it is checked afterwards.
 func (p *progress) restart() error {
-	p.since, p.bytes = time.Now(), 0
+	p.since = time.Now()
+	p.bytes = 0
 	p.c.nc.SetReadDeadline(p.since.Add(p.c.srv.cfg.Limits.PartialRequestTimeout))
 	return context.Cause(p.c.Context)
 }

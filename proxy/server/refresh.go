@@ -95,7 +95,8 @@ func (p *produceState) promptRefresh(v *proxy.View, topic *proxy.Topic, partitio
 		return false
 	}
 
-	r.turnedAway, r.behind = b, maxInFlightBatches-1
+	r.turnedAway = b
+	r.behind = maxInFlightBatches - 1
 	return true
 }
 

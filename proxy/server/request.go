@@ -86,7 +86,10 @@ func (r *request) finish(resp kmsg.Response, mem *memory.Hold) {
 
 // fetchSize estimates a response's length, so that its records are copied once.
 func fetchSize(resp *kmsg.FetchResponse) int {
-	const perEntry, perAborted = 64, 17
+	const (
+		perEntry   = 64
+		perAborted = 17
+	)
 	size := perEntry + recordBytes(resp)
 	for _, t := range resp.Topics {
 		size += perEntry + len(t.Topic)

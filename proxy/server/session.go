@@ -51,7 +51,9 @@ func (c *conn) handshake(mechanism string, code int16) {
 		return
 	}
 	s := &c.session
-	s.login, s.mechanism, s.admitted = loginUnderWay, mechanism, 0
+	s.login = loginUnderWay
+	s.mechanism = mechanism
+	s.admitted = 0
 	if code != 0 {
 		s.login = loginDue
 	}
@@ -168,7 +170,8 @@ func saslAuthenticate(r *request, req *kmsg.SASLAuthenticateRequest) (kmsg.Respo
 // It does so before the first request, after each login, and after reconnecting to the broker. If the broker does not
 // respond, the client's connection is closed.
 func (r *request) checkAdmitted() error {
-	s, srv := &r.c.session, r.c.srv
+	s := &r.c.session
+	srv := r.c.srv
 	anonymous := s.anonymous()
 	switch {
 	case isSASL(r.Key), r.Key == int16(kmsg.ApiVersions) && s.mechanism == "", anonymous && !srv.cfg.BrokerAuthenticates:

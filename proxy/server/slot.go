@@ -40,7 +40,10 @@ func (s *slot) finish(code int16, resp []byte, mem *memory.Hold, closeErr error)
 		mem.Release()
 		return
 	}
-	s.resp, s.mem, s.closeErr, s.code = resp, mem, closeErr, code
+	s.resp = resp
+	s.mem = mem
+	s.closeErr = closeErr
+	s.code = code
 	if mem == nil && len(resp) > largeResponse {
 		s.released = make(chan struct{})
 	}
@@ -56,7 +59,10 @@ func (s *slot) finishStream(head []byte, size int, rest *upstream.Stream, pass f
 	if !s.finished.CompareAndSwap(false, true) {
 		return false
 	}
-	s.resp, s.size, s.rest, s.pass = head, size, rest, pass
+	s.resp = head
+	s.size = size
+	s.rest = rest
+	s.pass = pass
 	close(s.doneCh)
 	return true
 }

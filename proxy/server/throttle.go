@@ -26,7 +26,8 @@ func (r *request) throttle() int32 {
 
 // shareQuota is throttle for a ShareFetch. The response's size is known only later, so it throttles the next request.
 func (r *request) shareQuota() shareapi.Quota {
-	meter, table := r.c.srv.quotas, r.c.srv.cfg.Quotas()
+	meter := r.c.srv.quotas
+	table := r.c.srv.cfg.Quotas()
 	who := r.quotaClient(table)
 	who.Consumes = true
 	return shareapi.Quota{ThrottleMillis: r.mute(meter.Record(table, who, 0, time.Now())), Count: func(bytes int) { meter.Record(table, who, bytes, time.Now()) }}

@@ -26,7 +26,8 @@ func (c *conn) secure(l Listener) error {
 	// With SASL the principal comes from the login, as in Kafka.
 	if chains := secured.ConnectionState().VerifiedChains; len(chains) > 0 && !l.SASL && c.srv.cfg.Certified != nil {
 		c.Broker.Addr, c.Broker.TLS = c.srv.cfg.Certified(chains[0][0])
-		c.session.login, c.session.certified = loginOptional, true
+		c.session.login = loginOptional
+		c.session.certified = true
 	}
 	return nil
 }

@@ -95,8 +95,10 @@ func (a *API) end(conn *client.Conn) {
 
 // later responds on another goroutine, so that the reader can notice a disconnect and no more records are acquired.
 func (c *connection) later(r *client.Request, respond func(hurry <-chan struct{})) {
-	hurry, responded := make(chan struct{}), make(chan struct{})
-	c.hurry, c.responded = hurry, responded
+	hurry := make(chan struct{})
+	responded := make(chan struct{})
+	c.hurry = hurry
+	c.responded = responded
 	r.Go(r.API, func() {
 		defer close(responded)
 		respond(hurry)
@@ -137,7 +139,10 @@ func (a *API) LimitsReached() (all []finding.Finding) {
 }
 
 // The memory of a session, here and in its share-partitions, with one waiting request.
-const sessionBytes, partitionBytes = 2 << 10, 512
+const (
+	sessionBytes   = 2 << 10
+	partitionBytes = 512
+)
 
 // charge updates a session's memory charge for its current partitions. If they do not fit, it closes the session.
 func (a *API) charge(c *connection, m member, s *session) *proxy.KafkaError {
@@ -152,7 +157,8 @@ func (a *API) charge(c *connection, m member, s *session) *proxy.KafkaError {
 		a.tooLarge.Note()
 		return errSessionBytes
 	default:
-		a.room, s.bytes = a.room+s.bytes-bytes, bytes
+		a.room += s.bytes - bytes
+		s.bytes = bytes
 	}
 	return nil
 }

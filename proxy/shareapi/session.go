@@ -102,7 +102,8 @@ func (ps *parts) authorize(r *client.Request) {
 	for i, p := range ps.all {
 		p.topic, p.code = v.Serves(names[i], p.partition)
 		if names[i] == "" || p.topic != nil && p.topic.KafkaID != p.topicID {
-			p.topic, p.code = nil, unknown
+			p.topic = nil
+			p.code = unknown
 			continue
 		}
 		p.code = cmp.Or(allowed.May(rights.Read, names[i]).Code(kerr.NotLeaderForPartition), p.code)
@@ -116,7 +117,8 @@ func byTopic(all []*part) (topics [][]*part) {
 		i, seen := at[p.topicID]
 		if !seen {
 			i = len(topics)
-			at[p.topicID], topics = i, append(topics, nil)
+			at[p.topicID] = i
+			topics = append(topics, nil)
 		}
 		topics[i] = append(topics[i], p)
 	}

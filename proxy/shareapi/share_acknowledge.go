@@ -16,7 +16,8 @@ type ackBatch = kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch
 // Acknowledge serves ShareAcknowledge 1 and 2. Deviation from Kafka: records that are acknowledged or archived already
 // are INVALID_RECORD_STATE also below the start offset, so no record has two confirmed acknowledgements.
 func (a *API) Acknowledge(r *client.Request, req *kmsg.ShareAcknowledgeRequest) (kmsg.Response, error) {
-	c, resp := a.connectionOf(r), kmsg.NewPtrShareAcknowledgeResponse()
+	c := a.connectionOf(r)
+	resp := kmsg.NewPtrShareAcknowledgeResponse()
 	m, refused, err := admit(r, req.GroupID, req.MemberID)
 	var s *session
 	switch {
@@ -28,7 +29,8 @@ func (a *API) Acknowledge(r *client.Request, req *kmsg.ShareAcknowledgeRequest) 
 	default:
 		s, refused = a.sessionOf(r, c, m, req.ShareSessionEpoch)
 	}
-	if resp.ErrorCode, resp.ErrorMessage = refused.Wire(); refused != nil {
+	resp.ErrorCode, resp.ErrorMessage = refused.Wire()
+	if refused != nil {
 		return resp, nil
 	}
 	var ps parts
@@ -45,7 +47,9 @@ func (a *API) Acknowledge(r *client.Request, req *kmsg.ShareAcknowledgeRequest) 
 		t := kmsg.ShareAcknowledgeResponseTopic{TopicID: of[0].topicID}
 		for _, p := range of {
 			one := kmsg.ShareAcknowledgeResponseTopicPartition{Partition: p.partition, ErrorCode: p.code}
-			if one.CurrentLeader.LeaderID, one.CurrentLeader.LeaderEpoch = -1, -1; p.acked != nil {
+			one.CurrentLeader.LeaderID = -1
+			one.CurrentLeader.LeaderEpoch = -1
+			if p.acked != nil {
 				one.ErrorCode = <-p.acked
 			}
 			t.Partitions = append(t.Partitions, one)
@@ -83,13 +87,17 @@ func readAcks(batches []ackBatch, renews bool) (acks []proxy.Acknowledgement, va
 	next := int64(0)
 	for _, b := range batches {
 		types := int64(len(b.AcknowledgeTypes))
-		if b.FirstOffset < next || b.LastOffset < b.FirstOffset || b.LastOffset == math.MaxInt64 || types != 1 && types != b.LastOffset-b.FirstOffset+1 {
+		inOrder := b.FirstOffset >= next && b.LastOffset >= b.FirstOffset && b.LastOffset != math.MaxInt64
+		typesFit := types == 1 || types == b.LastOffset-b.FirstOffset+1
+		if !inOrder || !typesFit {
 			return nil, false
 		}
 		next = b.FirstOffset
 		each := (b.LastOffset - b.FirstOffset + 1) / types
 		for _, kind := range b.AcknowledgeTypes {
-			switch n, kind := len(acks), proxy.AckType(kind); {
+			n := len(acks)
+			kind := proxy.AckType(kind)
+			switch {
 			case kind < proxy.AckGap || kind > proxy.AckRenew || kind == proxy.AckRenew && !renews:
 				return nil, false
 			case n > 0 && acks[n-1].End == next && acks[n-1].Type == kind:

@@ -34,7 +34,8 @@ type fetchState struct {
 // Fetch serves ShareFetch 1 and 2. Deviations from Kafka: max_records is exact in both acquire modes, a batch is
 // cut to the acquired records, and the first record ends the wait, whatever min_bytes says.
 func (a *API) Fetch(r *client.Request, req *kmsg.ShareFetchRequest, quota Quota) (kmsg.Response, error) {
-	c, resp := a.connectionOf(r), &kmsg.ShareFetchResponse{ThrottleMillis: quota.ThrottleMillis}
+	c := a.connectionOf(r)
+	resp := &kmsg.ShareFetchResponse{ThrottleMillis: quota.ThrottleMillis}
 	wait := min(time.Duration(req.MaxWaitMillis)*time.Millisecond, maxWait)
 	m, refused, err := admit(r, req.GroupID, req.MemberID)
 	if err != nil {
@@ -52,7 +53,8 @@ func (a *API) Fetch(r *client.Request, req *kmsg.ShareFetchRequest, quota Quota)
 	if refused == errSessionLimit || refused == errSessionBytes { // clients ask again at once
 		watch.Pause(r.Context, wait)
 	}
-	if resp.ErrorCode, resp.ErrorMessage = refused.Wire(); refused != nil {
+	resp.ErrorCode, resp.ErrorMessage = refused.Wire()
+	if refused != nil {
 		return resp, nil
 	}
 	s.acknowledge(f.parts.all, req.IsRenewAck, req.ShareSessionEpoch)
@@ -60,7 +62,8 @@ func (a *API) Fetch(r *client.Request, req *kmsg.ShareFetchRequest, quota Quota)
 		f.asked.MaxRecords = 0
 	}
 	c.later(r, func(hurry <-chan struct{}) {
-		if f.asked.Hurry = hurry; req.ShareSessionEpoch != epochCloses && !req.IsRenewAck {
+		f.asked.Hurry = hurry
+		if req.ShareSessionEpoch != epochCloses && !req.IsRenewAck {
 			a.deliver(c, s, f)
 		}
 		resp.AcquisitionLockTimeoutMillis = int32(s.LockDuration().Milliseconds())
@@ -116,8 +119,10 @@ func (f *fetchState) update(s *session) {
 	s.keep(kept)
 	f.read = make(map[proxy.TopicPartition]*part)
 	for _, p := range kept {
-		if p.delivery.Code = p.code; p.code == 0 {
-			f.read[p.at()], f.asked.Partitions = p, append(f.asked.Partitions, p.at())
+		p.delivery.Code = p.code
+		if p.code == 0 {
+			f.read[p.at()] = p
+			f.asked.Partitions = append(f.asked.Partitions, p.at())
 		}
 	}
 
@@ -134,7 +139,8 @@ func (a *API) deliver(c *connection, s *session, f *fetchState) {
 	f.awaitBroker()
 	bytes := 0
 	for _, d := range s.Fetch(f.r.Context, f.asked) {
-		f.read[d.Partition].delivery, bytes = d, bytes+d.Bytes
+		f.read[d.Partition].delivery = d
+		bytes += d.Bytes
 	}
 	defer a.responses.Responded(&c.claim, f, bytes)
 	if bytes == 0 {
@@ -172,10 +178,13 @@ func (f *fetchState) fill(resp *kmsg.ShareFetchResponse) (bytes int) {
 		t := kmsg.ShareFetchResponseTopic{TopicID: of[0].topicID}
 		for _, p := range of {
 			one := kmsg.ShareFetchResponseTopicPartition{Partition: p.partition, ErrorCode: p.delivery.Code, Records: f.records(p), AcquiredRecords: f.acquired(p)}
-			if one.CurrentLeader.LeaderID, one.CurrentLeader.LeaderEpoch = -1, -1; p.acked != nil { // zeros would name node 0
+			one.CurrentLeader.LeaderID = -1 // zero would name node 0
+			one.CurrentLeader.LeaderEpoch = -1
+			if p.acked != nil {
 				one.AcknowledgeErrorCode = <-p.acked
 			}
-			t.Partitions, bytes = append(t.Partitions, one), bytes+len(one.Records)
+			t.Partitions = append(t.Partitions, one)
+			bytes += len(one.Records)
 		}
 		resp.Topics = append(resp.Topics, t)
 	}

@@ -45,7 +45,9 @@ func conflict(config map[string]string) *proxy.KafkaError {
 		n, _ := strconv.ParseInt(trim(valueOrDefault(config, name)), 10, 64) // already validated
 		return n
 	}
-	if least, most := lag(kafkaconfig.MinCompactionLagMs), lag(kafkaconfig.MaxCompactionLagMs); least > most {
+	least := lag(kafkaconfig.MinCompactionLagMs)
+	most := lag(kafkaconfig.MaxCompactionLagMs)
+	if least > most {
 		return proxy.Errorf(kerr.InvalidConfig, "conflict topic config setting min.compaction.lag.ms (%d) > max.compaction.lag.ms (%d)", least, most)
 	}
 	return nil
@@ -99,13 +101,15 @@ func (e *Effective) Edit(config map[string]string, edit proxy.SettingEdit) *prox
 	if !listSettings[name] {
 		return proxy.Errorf(kerr.InvalidConfig, "Config value append is not allowed for config key: %s", name)
 	}
-	items, given := splitList(e.Get(&proxy.Topic{Config: config}, name)), splitList(*edit.Value)
+	items := splitList(e.Get(&proxy.Topic{Config: config}, name))
+	given := splitList(*edit.Value)
 	switch edit.Op {
 	case kmsg.IncrementalAlterConfigOpAppend:
 		has := setOf(items)
 		for _, item := range given {
 			if !has[item] {
-				items, has[item] = append(items, item), true
+				items = append(items, item)
+				has[item] = true
 			}
 		}
 	case kmsg.IncrementalAlterConfigOpSubtract:

@@ -41,16 +41,19 @@ func addPartitionsToTxn(r *client.Request, req *kmsg.AddPartitionsToTxnRequest) 
 // are OPERATION_NOT_ATTEMPTED then.
 func toAdd(v *proxy.View, req *kmsg.AddPartitionsToTxnRequest, allowed rights.Topics) ([]proxy.TopicPartition, kmsg.Response) {
 	var partitions []proxy.TopicPartition
-	resp, refused := kmsg.NewPtrAddPartitionsToTxnResponse(), false
+	resp := kmsg.NewPtrAddPartitionsToTxnResponse()
+	refused := false
 	for _, t := range req.Topics {
-		topic, denied := v.Topics[t.Topic], allowed.May(rights.Write, t.Topic).Code(kerr.CoordinatorNotAvailable)
+		topic := v.Topics[t.Topic]
+		denied := allowed.May(rights.Write, t.Topic).Code(kerr.CoordinatorNotAvailable)
 		entry := kmsg.AddPartitionsToTxnResponseTopic{Topic: t.Topic}
 		for _, n := range t.Partitions {
 			code := kerr.OperationNotAttempted.Code
 			if denied == 0 && topic.Has(n) {
 				partitions = append(partitions, topic.At(n))
 			} else {
-				code, refused = cmp.Or(denied, kerr.UnknownTopicOrPartition.Code), true
+				code = cmp.Or(denied, kerr.UnknownTopicOrPartition.Code)
+				refused = true
 			}
 			entry.Partitions = append(entry.Partitions, kmsg.AddPartitionsToTxnResponseTopicPartition{Partition: n, ErrorCode: code})
 		}

@@ -89,7 +89,8 @@ func replyCode(r *client.Request, req kmsg.Request) func(code int16) {
 // replyToAdd is replyCode for a request that may begin a transaction. If transactions are unavailable, it logs the reason,
 // because the response has no message field.
 func replyToAdd(r *client.Request, req kmsg.Request) func(code int16) {
-	why, respond := r.Cluster.View().NoTransactions, replyCode(r, req)
+	why := r.Cluster.View().NoTransactions
+	respond := replyCode(r, req)
 	return func(code int16) {
 		if why != "" && code == kerr.InvalidTxnState.Code {
 			r.RefuseTransactions(why)

@@ -30,7 +30,8 @@ func describeProducers(r *client.Request, req *kmsg.DescribeProducersRequest) (k
 		}
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
-			if p.ErrorCode = denied; denied == 0 {
+			p.ErrorCode = denied
+			if denied == 0 {
 				p.ActiveProducers, p.ErrorCode = activeProducers(r, v, t.Topic, p.Partition)
 			}
 		}
@@ -45,7 +46,8 @@ func eachOnce(topics []kmsg.DescribeProducersRequestTopic) (once []kmsg.Describe
 		if i, seen := at[t.Topic]; seen {
 			once[i].Partitions = append(once[i].Partitions, t.Partitions...)
 		} else {
-			at[t.Topic], once = len(once), append(once, t)
+			at[t.Topic] = len(once)
+			once = append(once, t)
 		}
 	}
 	for i := range once {

@@ -24,7 +24,9 @@ func describeTransactions(r *client.Request, req *kmsg.DescribeTransactionsReque
 	var asked []string
 	for i, id := range ids {
 		d := &resp.TransactionStates[i]
-		if d.TransactionalID, d.ErrorCode = id, allowed.Of(id).Code(kerr.NotCoordinator); d.ErrorCode == 0 && id == "" {
+		d.TransactionalID = id
+		d.ErrorCode = allowed.Of(id).Code(kerr.NotCoordinator)
+		if d.ErrorCode == 0 && id == "" {
 			d.ErrorCode = kerr.InvalidRequest.Code
 		}
 		if d.ErrorCode == 0 {
@@ -76,8 +78,11 @@ func lookUp(r *client.Request, ids []string) (states map[string]proxy.Transactio
 }
 
 func describe(d *description, t *proxy.TransactionState, topics map[uint64]string) {
-	d.State, d.ProducerID, d.ProducerEpoch = t.State, t.Producer, t.Epoch
-	d.TimeoutMillis, d.StartTimestamp = int32(t.Timeout.Milliseconds()), unixMilli(t.Began)
+	d.State = t.State
+	d.ProducerID = t.Producer
+	d.ProducerEpoch = t.Epoch
+	d.TimeoutMillis = int32(t.Timeout.Milliseconds())
+	d.StartTimestamp = unixMilli(t.Began)
 	byTopic := make(map[string][]int32)
 	for _, p := range t.Partitions {
 		if name, shown := topics[p.Topic]; shown {

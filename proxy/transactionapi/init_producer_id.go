@@ -19,7 +19,8 @@ func initProducerID(r *client.Request, req *kmsg.InitProducerIDRequest) (kmsg.Re
 	if req.TransactionalID == nil {
 		return initIdempotent(r, req)
 	}
-	id, timeout := *req.TransactionalID, time.Duration(req.TransactionTimeoutMillis)*time.Millisecond
+	id := *req.TransactionalID
+	timeout := time.Duration(req.TransactionTimeoutMillis) * time.Millisecond
 	code := mayWrite(r, id)
 	if code == 0 {
 		code = mayBegin(r, req, timeout)

@@ -84,7 +84,8 @@ type filter struct {
 func newFilter(req *kmsg.ListTransactionsRequest) (f *filter, unknownStates []string, err error) {
 	f = &filter{states: make(map[string]bool), producers: make(map[int64]bool), longerMs: req.DurationFilterMillis}
 	for _, state := range client.Distinct(req.StateFilters) {
-		if f.states[state] = true; !slices.Contains(kafkaStates, state) {
+		f.states[state] = true
+		if !slices.Contains(kafkaStates, state) {
 			unknownStates = append(unknownStates, state)
 		}
 	}

@@ -72,7 +72,8 @@ type offsetsWait struct {
 // closeOverdue closes a connection of each librdkafka producer whose TxnOffsetCommit is overdue, and returns the updated waits by
 // transactional id. It closes only one, preferably the coordinator connection: librdkafka needs another for the lookup.
 func closeOverdue(conns []*client.Conn, before map[string]offsetsWait, coordinates bool) map[string]offsetsWait {
-	now, waits := time.Now(), make(map[string]offsetsWait)
+	now := time.Now()
+	waits := make(map[string]offsetsWait)
 	byID := make(map[string][]*client.Conn)
 	for _, c := range conns {
 		if id, library := c.Producer.Get(); id != "" && library == client.Librdkafka {
@@ -87,12 +88,14 @@ func closeOverdue(conns []*client.Conn, before map[string]offsetsWait, coordinat
 		}
 		w, known := before[id]
 		if !known || w.transaction != transaction {
-			if w = (offsetsWait{transaction, now, offsetsOverdue}); !coordinates {
+			w = offsetsWait{transaction, now, offsetsOverdue}
+			if !coordinates {
 				w.patience = overdueElsewhere
 			}
 		}
 		if now.Sub(w.since) >= w.patience {
-			w.since, w.patience = now, 2*w.patience
+			w.since = now
+			w.patience = 2 * w.patience
 			own[max(0, slices.IndexFunc(own, func(c *client.Conn) bool { return ts.Counts(id, c.Origin) }))].Stop(errOffsetsOverdue)
 		}
 		waits[id] = w

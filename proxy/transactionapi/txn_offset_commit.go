@@ -47,7 +47,8 @@ func txnOffsetCommit(r *client.Request, req *kmsg.TxnOffsetCommitRequest) (kmsg.
 // toStage sets the partitions' errors in resp. It returns the other partitions' offsets, and pointers to their error codes.
 func toStage(v *proxy.View, req *kmsg.TxnOffsetCommitRequest, resp *kmsg.TxnOffsetCommitResponse, allowed rights.Topics) (offsets []proxy.OffsetToCommit, codes []*int16) {
 	for i, t := range req.Topics {
-		topic, denied := v.Topics[t.Topic], allowed.May(rights.Read, t.Topic).Code(kerr.CoordinatorNotAvailable)
+		topic := v.Topics[t.Topic]
+		denied := allowed.May(rights.Read, t.Topic).Code(kerr.CoordinatorNotAvailable)
 		for j, p := range t.Partitions {
 			code := &resp.Topics[i].Partitions[j].ErrorCode
 			if denied != 0 || !topic.Has(p.Partition) {
@@ -58,7 +59,8 @@ func toStage(v *proxy.View, req *kmsg.TxnOffsetCommitRequest, resp *kmsg.TxnOffs
 			if p.Metadata != nil {
 				o.Metadata = *p.Metadata
 			}
-			offsets, codes = append(offsets, o), append(codes, code)
+			offsets = append(offsets, o)
+			codes = append(codes, code)
 		}
 	}
 	return offsets, codes

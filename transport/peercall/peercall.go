@@ -44,7 +44,8 @@ func AskAll[K comparable, A any](keys []K, ask func(K) (A, error)) (responses ma
 		return o
 	})
 
-	responses, errs = make(map[K]A), make(map[K]error)
+	responses = make(map[K]A)
+	errs = make(map[K]error)
 	for key, o := range outcomes {
 		if o.err != nil {
 			errs[key] = o.err

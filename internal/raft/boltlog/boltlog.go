@@ -149,7 +149,8 @@ func (l *Log) stalePages(file *os.File) (pageSize int64, stale []int64, err erro
 		return 0, nil, err
 	}
 
-	page, zeros := make([]byte, pageSize), make([]byte, pageSize)
+	page := make([]byte, pageSize)
+	zeros := make([]byte, pageSize)
 	for id := range int64(len(free)) {
 		if !free[id] {
 			continue

@@ -42,9 +42,11 @@ func dataOf(encoded []byte) []byte {
 	var length uint64
 	switch {
 	case len(rest) >= 3 && rest[0] == raw16:
-		length, rest = uint64(binary.BigEndian.Uint16(rest[1:])), rest[3:]
+		length = uint64(binary.BigEndian.Uint16(rest[1:]))
+		rest = rest[3:]
 	case len(rest) >= 5 && rest[0] == raw32:
-		length, rest = uint64(binary.BigEndian.Uint32(rest[1:])), rest[5:]
+		length = uint64(binary.BigEndian.Uint32(rest[1:]))
+		rest = rest[5:]
 	}
 
 	if length == 0 || length > uint64(len(rest)) {

@@ -54,7 +54,8 @@ func (h *History) BeforeEntry(state *fsm.Group, index uint64, appendedAt time.Ti
 	h.mu.Lock()
 	defer h.mu.Unlock()
 
-	period, previous := h.period(), h.appendedAt
+	period := h.period()
+	previous := h.appendedAt
 	h.appendedAt = appendedAt
 	if appendedAt.UnixNano()/int64(period) == previous.UnixNano()/int64(period) {
 		return
@@ -96,7 +97,8 @@ func (h *History) add(state *fsm.Group, index uint64) {
 		sample.Digest = h.samples[newest].Digest
 	} else {
 		began := time.Now()
-		sample.Digest, h.hashed = state.Digest(), state.Index
+		sample.Digest = state.Digest()
+		h.hashed = state.Index
 		h.cost = min(time.Since(began), 2*h.cost+time.Millisecond) // a pause of the process must not inflate the estimate
 	}
 	h.samples = append(h.samples[max(0, len(h.samples)+1-kept):], sample)

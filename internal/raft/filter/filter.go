@@ -83,7 +83,9 @@ func (passAll) receive(in incoming, next receiver) (any, error) { return next(in
 
 // isHeartbeat reports whether a request carries neither entries nor a commit index.
 func isHeartbeat(a *raft.AppendEntriesRequest) bool {
-	return a.Term != 0 && len(a.ID) != 0 && a.PrevLogEntry == 0 && a.PrevLogTerm == 0 && len(a.Entries) == 0 && a.LeaderCommitIndex == 0
+	namesLeader := a.Term != 0 && len(a.ID) != 0
+	namesNoEntry := a.PrevLogEntry == 0 && a.PrevLogTerm == 0 && a.LeaderCommitIndex == 0
+	return namesLeader && namesNoEntry && len(a.Entries) == 0
 }
 
 // lastIndex returns the index up to which a follower that accepts the request has the leader's log.

@@ -153,6 +153,7 @@ func (t *Transport) RejectLeader(term uint64, d time.Duration) bool {
 	if time.Now().Before(f.promised) {
 		return false
 	}
-	f.rejectedTerm, f.rejectUntil = term, time.Now().Add(d)
+	f.rejectedTerm = term
+	f.rejectUntil = time.Now().Add(d)
 	return true
 }

@@ -105,9 +105,11 @@ func (f *replacedLog) checkPrevious(a *raft.AppendEntriesRequest) *raft.AppendEn
 	checked := *a
 	switch {
 	case a.PrevLogEntry == s.Index && a.PrevLogTerm == s.Term:
-		checked.PrevLogEntry, checked.PrevLogTerm = 0, 0
+		checked.PrevLogEntry = 0
+		checked.PrevLogTerm = 0
 	case a.PrevLogEntry == 0: // a late request, whose entries would begin below the snapshot: Raft is to reject it
-		checked.PrevLogEntry, checked.PrevLogTerm = s.Index, 0
+		checked.PrevLogEntry = s.Index
+		checked.PrevLogTerm = 0
 	}
 	return &checked
 }

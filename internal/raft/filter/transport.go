@@ -93,13 +93,15 @@ func Open(port *transport.Transport, cfg Config) (*Transport, error) {
 	if err != nil {
 		return nil, err
 	}
-	t.wire, t.ctx = wire, wire.Context()
+	t.wire = wire
+	t.ctx = wire.Context()
 	return t, nil
 }
 
 // Start is called once, with the instance that uses this transport.
 func (t *Transport) Start(r *raft.Raft) {
-	t.raft, t.receive = r, t.askRaft
+	t.raft = r
+	t.receive = t.askRaft
 	for _, f := range slices.Backward(t.filters) {
 		next := t.receive
 		t.receive = func(in incoming) (any, error) { return f.receive(in, next) }

@@ -95,6 +95,7 @@ func (f *preVotes) isFirstToAsk(req *raft.RequestPreVoteRequest) bool {
 		return string(last.ID) == string(req.ID)
 	}
 
-	f.granted, f.grantedAt = *req, time.Now()
+	f.granted = *req
+	f.grantedAt = time.Now()
 	return true
 }

@@ -12,7 +12,8 @@ import (
 // Await makes a request to Raft and returns its error, or the context's cause if the context ends first. In that case the future
 // is abandoned, and must not be used.
 func Await(ctx context.Context, request func() raft.Future) error {
-	responded, abandoned := make(chan error, 1), make(chan struct{})
+	responded := make(chan error, 1)
+	abandoned := make(chan struct{})
 	defer close(abandoned)
 	go func() {
 		f := request()

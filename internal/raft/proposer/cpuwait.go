@@ -56,7 +56,8 @@ func (c *cpuWait) yieldUntil(end time.Time) (others time.Duration) {
 		now := time.Now()
 		quick++
 		if now.Sub(last) >= quickYield {
-			quick, others = 0, others+now.Sub(last)
+			quick = 0
+			others += now.Sub(last)
 		}
 		last = now
 	}

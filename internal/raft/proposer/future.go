@@ -20,7 +20,8 @@ func NewFuture() *Future { return &Future{done: make(chan struct{})} }
 
 // Complete is the proposal's done function. It is called once.
 func (f *Future) Complete(r fsm.Result, err error) {
-	f.result, f.err = r, err
+	f.result = r
+	f.err = err
 	close(f.done)
 }
 

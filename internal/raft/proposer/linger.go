@@ -59,7 +59,8 @@ func (pr *Proposer) flush(pt *partition) {
 
 func (pr *Proposer) release(pt *partition) {
 	p := pt.lingering[0]
-	pt.lingering[0], pt.lingering = nil, pt.lingering[1:]
+	pt.lingering[0] = nil
+	pt.lingering = pt.lingering[1:]
 	pt.inFlight++
 	p.merged.released = true
 	pr.queue.add(p)
@@ -76,7 +77,8 @@ func (pr *Proposer) endLinger() {
 
 // noteStored marks a merged batch as no longer in flight.
 func (pr *Proposer) noteStored(m *mergedBatch) {
-	now, took := time.Now(), time.Duration(0)
+	now := time.Now()
+	took := time.Duration(0)
 	if !m.committed.IsZero() {
 		took = now.Sub(m.committed)
 	}
@@ -102,7 +104,8 @@ func (pr *Proposer) Withdraw(batch *Batch) bool {
 	if p == nil {
 		return false
 	}
-	m, pt := p.merged, p.merged.partition
+	m := p.merged
+	pt := m.partition
 	pr.resize(p, func() { m.remove(batch) })
 	if m.left > 0 {
 		return true

@@ -54,7 +54,8 @@ func (pr *Proposer) ProposeBatch(tp fsm.TP, batch *Batch, sink Sink) {
 	}
 	p := &proposal{tp: tp, cmd: fsm.Command{Kind: fsm.KindAppend}, merged: &mergedBatch{sink: sink, partition: pt, began: batch.Proposed}}
 	p.merged.add(p, batch)
-	pt.lingering, pt.open = append(pt.lingering, p), p
+	pt.lingering = append(pt.lingering, p)
+	pt.open = p
 	if merges && pr.linger.transfers == 0 {
 		pr.releaseDue(pt)
 	} else {
@@ -94,7 +95,8 @@ func (pr *Proposer) takeMerged(proposals []*proposal) []*proposal {
 const commandOverhead = 160
 
 func (m *mergedBatch) add(p *proposal, b *Batch) {
-	b.in, b.place = p, len(m.batches)
+	b.in = p
+	b.place = len(m.batches)
 	m.batches = append(m.batches, b)
 	m.left++
 	m.bytes += b.Size()
@@ -102,7 +104,8 @@ func (m *mergedBatch) add(p *proposal, b *Batch) {
 }
 
 func (m *mergedBatch) remove(b *Batch) {
-	m.batches[b.place], b.in = nil, nil
+	m.batches[b.place] = nil
+	b.in = nil
 	m.left--
 	m.bytes -= b.Size()
 }
@@ -152,7 +155,8 @@ func (mg *merger) command(tp fsm.TP, m *mergedBatch) (cmd fsm.Command, err error
 
 // deliver reports the outcome to the batches that have none yet.
 func (m *mergedBatch) deliver(r *fsm.Result, err error) {
-	open, before := m.batches[:0], int64(0)
+	open := m.batches[:0]
+	before := int64(0)
 	for i, b := range m.batches {
 		if err == nil {
 			b.Result = r.Part(i, before)
@@ -162,7 +166,8 @@ func (m *mergedBatch) deliver(r *fsm.Result, err error) {
 			open = append(open, b)
 		}
 	}
-	if m.batches = nil; err == nil {
+	m.batches = nil
+	if err == nil {
 		m.committed = time.Now()
 		m.sink.Committed(open, r, m.stored)
 		return

@@ -59,7 +59,8 @@ func (o *Outcomes) endProposal() {
 	defer o.mu.Unlock()
 	o.inFlight--
 	if o.inFlight == 0 {
-		o.recent, o.resultCount = nil, 0
+		o.recent = nil
+		o.resultCount = 0
 	}
 }
 
@@ -136,7 +137,8 @@ func (o *Outcomes) NoteApplied(index, term uint64, results []fsm.Result) {
 func (o *Outcomes) NoteRestored(index uint64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.lastIndex, o.unknownUpTo = max(o.lastIndex, index), max(o.unknownUpTo, index)
+	o.lastIndex = max(o.lastIndex, index)
+	o.unknownUpTo = max(o.unknownUpTo, index)
 	o.deliverUpTo(index, func(outcomeWaiter) entryOutcome { return entryOutcome{err: ErrUnknownOutcome} })
 }
 

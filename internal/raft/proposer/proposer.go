@@ -168,7 +168,8 @@ func (pr *Proposer) encode(proposals []*proposal) (entry []byte, in []*proposal)
 	now := time.Now()
 	m := mergers.Get().(*merger)
 	defer m.release()
-	cmds, in := make([]fsm.Command, 0, len(proposals)), proposals[:0]
+	cmds := make([]fsm.Command, 0, len(proposals))
+	in = proposals[:0]
 	for _, p := range proposals {
 		cmd := p.cmd
 		if p.merged != nil {
@@ -183,7 +184,8 @@ func (pr *Proposer) encode(proposals []*proposal) (entry []byte, in []*proposal)
 				pr.cfg.ObserveWait(now.Sub(batch.Proposed))
 			}
 		}
-		cmds, in = append(cmds, cmd), append(in, p)
+		cmds = append(cmds, cmd)
+		in = append(in, p)
 	}
 	return fsm.EncodeEntry(uint32(pr.advanceClock(now).Milliseconds()), cmds), in
 }

@@ -68,7 +68,8 @@ func (q *proposals) withdraw(p *proposal) {
 	from := q.queueOf(p)
 	from.bytes -= p.size()
 	q.noteRemoved(p)
-	p.cmd, p.merged = fsm.Command{}, nil
+	p.cmd = fsm.Command{}
+	p.merged = nil
 	from.withdrawn++
 	if 2*from.withdrawn > len(from.items) {
 		from.compact()
@@ -102,7 +103,8 @@ func (q *proposals) noteRemoved(p *proposal) {
 func (q *proposals) next(entryBytes int, largeInFlight bool) []*proposal {
 	q.small.compact()
 	q.large.compact()
-	from, sign := &q.small, 1
+	from := &q.small
+	sign := 1
 	switch {
 	case q.bytes() <= entryBytes:
 		q.smallLead = 0
@@ -114,12 +116,14 @@ func (q *proposals) next(entryBytes int, largeInFlight bool) []*proposal {
 		q.smallLead = 0
 		from = &q.large
 	case q.smallLead > 0:
-		from, sign = &q.large, -1
+		from = &q.large
+		sign = -1
 	}
 	if len(from.items) == 0 {
 		return nil
 	}
-	n, size := 0, 0
+	n := 0
+	size := 0
 	for n < len(from.items) {
 		s := from.items[n].size()
 		if n > 0 && size+s > entryBytes {
@@ -165,7 +169,8 @@ func (q *proposals) takeBatchesOf(tp fsm.TP) (taken []*proposal) {
 			if p.tp != tp || p.merged == nil {
 				return false
 			}
-			taken, from.bytes = append(taken, p), from.bytes-p.size()
+			taken = append(taken, p)
+			from.bytes -= p.size()
 			return true
 		})
 	}
@@ -177,7 +182,8 @@ func (q *proposals) drain() []*proposal {
 	q.small.compact()
 	q.large.compact()
 	rest := slices.Concat(q.small.items, q.large.items)
-	q.small, q.large = proposalQueue{}, proposalQueue{}
+	q.small = proposalQueue{}
+	q.large = proposalQueue{}
 	return q.dequeued(rest)
 }
 

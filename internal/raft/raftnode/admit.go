@@ -117,7 +117,10 @@ func (n *Node) removalReason(id int32, incarnation string) string {
 
 // catalogNodes returns the local catalog's version and nodes. The caller must not change the nodes.
 func (n *Node) catalogNodes() (version uint64, nodes map[int32]*fsm.CatalogNode) {
-	n.Catalog().Read(func(s *fsm.Group) { version, nodes = s.Catalog.Version, s.Catalog.Nodes })
+	n.Catalog().Read(func(s *fsm.Group) {
+		version = s.Catalog.Version
+		nodes = s.Catalog.Nodes
+	})
 	return version, nodes
 }
 
@@ -161,7 +164,8 @@ func (n *Node) KnowsIncarnation(id int32) bool {
 // catalog that they are from.
 func (n *Node) knownIncarnations() (version uint64, known map[int32]string) {
 	for {
-		version, known = n.catalogVersion(), make(map[int32]string)
+		version = n.catalogVersion()
+		known = make(map[int32]string)
 		for _, id := range n.Peers() {
 			if incarnation, ok := n.knownIncarnation(id); ok {
 				known[id] = incarnation

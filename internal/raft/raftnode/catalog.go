@@ -17,7 +17,10 @@ func (n *Node) FeatureLevel() (level int) {
 
 // CatalogNodes returns the nodes, and the index at which they were read.
 func (n *Node) CatalogNodes() (index uint64, nodes map[int32]*fsm.CatalogNode) {
-	n.Catalog().Read(func(g *fsm.Group) { index, nodes = g.Index, maps.Clone(g.Catalog.Nodes) })
+	n.Catalog().Read(func(g *fsm.Group) {
+		index = g.Index
+		nodes = maps.Clone(g.Catalog.Nodes)
+	})
 	return index, nodes
 }
 

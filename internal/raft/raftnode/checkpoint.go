@@ -33,7 +33,8 @@ func (c *checkpoint) get() (index uint64, state []byte) {
 
 func (c *checkpoint) set(index uint64, state []byte) {
 	c.mu.Lock()
-	c.index, c.state = index, state
+	c.index = index
+	c.state = state
 	c.mu.Unlock()
 	c.moved.Set(index)
 }
@@ -45,7 +46,8 @@ func (c *checkpoint) advance(index uint64, state []byte) bool {
 		c.mu.Unlock()
 		return false
 	}
-	c.index, c.state = index, state
+	c.index = index
+	c.state = state
 	c.mu.Unlock()
 	c.moved.Set(index)
 	return true
@@ -120,7 +122,8 @@ func (m *machine) Bytes() (retained, limit int64) {
 	if disk == nil {
 		return 0, m.limit
 	}
-	if limit = disk.floor.Limit(m.limit); disk.floor.Get() != nil {
+	limit = disk.floor.Limit(m.limit)
+	if disk.floor.Get() != nil {
 		limit -= limit / 4
 	}
 	return disk.sizes.BytesAfter(m.checkpoint.moved.Get()), limit

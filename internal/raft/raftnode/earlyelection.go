@@ -82,7 +82,8 @@ func (g *Group) localPollResponse(q leaderGone) electionPoll {
 	if i == nil || i.raft.CurrentTerm() != q.Term {
 		return electionPoll{}
 	}
-	heard, died := i.trans.LastAppendAt(), g.n.DiedAt(q.Leader)
+	heard := i.trans.LastAppendAt()
+	died := g.n.DiedAt(q.Leader)
 	gone := !died.IsZero() && !heard.After(died.Add(lateRequest)) || g.liveness.stepDownTerm.Load() == q.Term
 	if i.trans.LeaseLeft() > 0 || !gone {
 		return electionPoll{}

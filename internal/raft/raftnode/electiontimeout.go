@@ -64,12 +64,14 @@ func (e *electionTimer) count(term uint64, took, timeout time.Duration) {
 		return // a leader was found without this vote
 	}
 	if term > e.term {
-		e.term, e.maxVote = term, maxVoteTimeouts*timeout
+		e.term = term
+		e.maxVote = maxVoteTimeouts * timeout
 	}
 
 	// A single stall does not predict the next attempt, so the measured duration is capped.
 	if took = min(took, e.maxVote); took > e.slowest || time.Since(e.at) >= slowVoteValidFor {
-		e.slowest, e.at = took, time.Now()
+		e.slowest = took
+		e.at = time.Now()
 	}
 }
 
@@ -78,7 +80,9 @@ func (e *electionTimer) count(term uint64, took, timeout time.Duration) {
 func (e *electionTimer) end() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.slowest, e.at, e.ended = 0, time.Time{}, time.Now()
+	e.slowest = 0
+	e.at = time.Time{}
+	e.ended = time.Now()
 }
 
 func (e *electionTimer) sinceEnd() time.Duration {
@@ -93,7 +97,8 @@ func (g *Group) adjustElectionTimeout(r *raft.Raft) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 
-	least, oneSync := g.n.cfg.Timing.ElectionTimeout, g.n.disk.LastKnown()
+	least := g.n.cfg.Timing.ElectionTimeout
+	oneSync := g.n.disk.LastKnown()
 	need := syncsPerElection * oneSync
 	if time.Since(e.at) < slowVoteValidFor {
 		need = max(need, 2*e.slowest+syncsPerElection/2*oneSync)

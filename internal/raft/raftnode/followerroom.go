@@ -42,7 +42,8 @@ func (g *Group) LogRoom() LogRoom {
 		room.After = r.LastIndex() // read first, so that a concurrent entry is counted twice rather than missed
 	}
 	retained, limit := g.machine.retained()
-	if room.Bytes = limit - retained; g.limiter.full.Get() {
+	room.Bytes = limit - retained
+	if g.limiter.full.Get() {
 		room.Bytes = -1
 	}
 	return room
@@ -95,7 +96,8 @@ func (g *Group) matchIndex(node int32, term uint64) uint64 {
 // needsFullFollower reports whether the leader's majority depends on a follower whose log is full. Any other voter counts towards
 // the majority only if it has the commit index, so that a dead node stops counting immediately. The proposer calls it.
 func (g *Group) needsFullFollower() bool {
-	fs, committed := &g.limiter.followers, g.Raft().CommitIndex()
+	fs := &g.limiter.followers
+	committed := g.Raft().CommitIndex()
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	var full []int32

@@ -77,7 +77,9 @@ func newGroup(n *Node, id uint32) *Group {
 		transfers: transfers{gate: newAppendGate()}, machine: newMachine(id, n.fail, n.life.ctx.Done())}
 	g.raftLog = repeatlog.New(g.log)
 	g.limiter = newRaftLogLimiter(g.log, n.cfg.Retention.SnapshotBytes, g.share(n.cfg.Retention.LogRetainBytes))
-	g.machine.log, g.machine.limit, g.machine.witness = g.log, g.share(n.cfg.Retention.LogLimitBytes), n.cfg.Self.Witness
+	g.machine.log = g.log
+	g.machine.limit = g.share(n.cfg.Retention.LogLimitBytes)
+	g.machine.witness = n.cfg.Self.Witness
 	g.proposer = g.newProposer()
 	g.machine.onRefused = g.proposer.StartOver
 	return g
@@ -113,8 +115,10 @@ func (g *Group) raftConfig(notify chan<- bool) *raft.Config {
 	c := raft.DefaultConfig()
 	cfg := g.n.cfg
 	c.LocalID = g.n.serverID()
-	c.HeartbeatTimeout, c.ElectionTimeout = cfg.Timing.HeartbeatTimeout, cfg.Timing.ElectionTimeout
-	c.LeaderLeaseTimeout, c.CommitTimeout = cfg.Timing.LeaseTimeout, cfg.Timing.CommitTimeout
+	c.HeartbeatTimeout = cfg.Timing.HeartbeatTimeout
+	c.ElectionTimeout = cfg.Timing.ElectionTimeout
+	c.LeaderLeaseTimeout = cfg.Timing.LeaseTimeout
+	c.CommitTimeout = cfg.Timing.CommitTimeout
 	c.MaxAppendEntries = cfg.Appends.Entries
 	c.ShutdownOnRemove = false
 	c.NotifyCh = notify
@@ -206,7 +210,8 @@ func (g *Group) sendAhead(trans raftTransport, entries []*raft.Log) {
 
 // storedEntry returns an entry that Raft has written, nil if there is none.
 func (g *Group) storedEntry(index uint64) *raft.Log {
-	i, e := g.running.Load(), new(raft.Log)
+	i := g.running.Load()
+	e := new(raft.Log)
 	if i == nil || index > i.raft.LastIndex() || i.stores.logs.GetLog(index, e) != nil {
 		return nil
 	}

@@ -109,7 +109,9 @@ func (id *identity) forget(node int32) {
 // clone returns a copy that can be changed, except for Former.
 func (id *identity) clone() *identity {
 	next := *id
-	next.Known, next.Peers, next.Outdated = maps.Clone(id.Known), maps.Clone(id.Peers), maps.Clone(id.Outdated)
+	next.Known = maps.Clone(id.Known)
+	next.Peers = maps.Clone(id.Peers)
+	next.Outdated = maps.Clone(id.Outdated)
 	if next.Peers == nil {
 		next.Peers = make(map[int32]string)
 	}
@@ -118,8 +120,11 @@ func (id *identity) clone() *identity {
 
 // sameNodes reports whether two identities have the same information about the peers.
 func (id *identity) sameNodes(other *identity) bool {
-	return maps.Equal(id.Known, other.Known) && maps.Equal(id.Peers, other.Peers) && maps.Equal(id.Outdated, other.Outdated) &&
-		maps.EqualFunc(id.Former, other.Former, slices.Equal) && id.KnownWitness == other.KnownWitness
+	return maps.Equal(id.Known, other.Known) &&
+		maps.Equal(id.Peers, other.Peers) &&
+		maps.Equal(id.Outdated, other.Outdated) &&
+		maps.EqualFunc(id.Former, other.Former, slices.Equal) &&
+		id.KnownWitness == other.KnownWitness
 }
 
 // adviceIdentity is appended to errors about an unreadable identity.

@@ -27,7 +27,8 @@ type newerMember struct {
 
 // noteIntroductions notes the incarnations that known members name in their responses.
 func (n *Node) noteIntroductions(responses map[int32]joinResponse) {
-	own, f := n.identity.Load(), &n.bootstrap
+	own := n.identity.Load()
+	f := &n.bootstrap
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for from, a := range responses {
@@ -45,7 +46,8 @@ func (n *Node) noteIntroductions(responses map[int32]joinResponse) {
 // bootstrap nodes have a node in common. If the caller and this node have seen the same incarnation of that common node, they have
 // bootstrapped the same cluster.
 func (n *Node) noteBootstrapPeer(from transport.Hello, req joinRequest) {
-	own, id := n.identity.Load(), from.NodeID
+	own := n.identity.Load()
+	id := from.NodeID
 	s, _ := serverOf(n.Catalog().Servers(), id)
 	if !req.Served || from.Recovery != own.Recovery || s.ID != string(transport.ServerID(id)) || n.KnowsIncarnation(id) {
 		return
@@ -100,7 +102,8 @@ func (n *Node) mayKnowNewerMembers(peer transport.Hello, catalog uint64) bool {
 
 // noteNewerMember is called for each join request. Every member sends one to every other member when it compares their clusters.
 func (n *Node) noteNewerMember(from transport.Hello, req joinRequest) {
-	own, id := n.identity.Load(), from.NodeID
+	own := n.identity.Load()
+	id := from.NodeID
 	if req.Cluster.Knows != n.Incarnation() || !n.mayKnowNewerMembers(from, req.Cluster.Catalog) || own.wasRemoved(id, from.Incarnation) {
 		return
 	}

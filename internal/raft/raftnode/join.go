@@ -171,7 +171,8 @@ func (n *Node) joinRound(ctx context.Context, majoritySince *time.Time) (done bo
 		return false, nil
 	}
 	maps.DeleteFunc(responses, func(_ int32, a joinResponse) bool { return a.Unsure })
-	bootstrapNodes, unanswered := n.bootstrapNodes(), len(n.cfg.Peers)-1-len(responses)
+	bootstrapNodes := n.bootstrapNodes()
+	unanswered := len(n.cfg.Peers) - 1 - len(responses)
 	maps.DeleteFunc(responses, func(id int32, _ joinResponse) bool { return !slices.Contains(bootstrapNodes, id) })
 	reached := len(responses) + 1
 	if reached < quorum.Majority(len(bootstrapNodes)) {
@@ -218,7 +219,8 @@ func admissionFrom(responses map[int32]joinResponse) (admission *joinResponse, p
 		switch {
 		case a.Refused:
 			if refusal == nil || a.newerThan(refusal) {
-				refusal, refusedBy = &a, id
+				refusal = &a
+				refusedBy = id
 			}
 		case a.Admitted:
 			if admission == nil || a.newerThan(admission) {
@@ -232,7 +234,10 @@ func admissionFrom(responses map[int32]joinResponse) (admission *joinResponse, p
 	return nil, finding.ReasonOf(refusal.ProblemKind, refusal.Problem).After(fmt.Sprintf("node %d says: ", refusedBy))
 }
 
-func (r *joinResponse) setProblem(why finding.Reason) { r.ProblemKind, r.Problem = why.Kind, why.Text }
+func (r *joinResponse) setProblem(why finding.Reason) {
+	r.ProblemKind = why.Kind
+	r.Problem = why.Text
+}
 
 // newerThan reports whether a response is from a newer catalog than another one.
 func (r *joinResponse) newerThan(other *joinResponse) bool {
@@ -347,14 +352,16 @@ func (n *Node) enter(ctx context.Context, admission joinResponse, bootstrapNodes
 		}
 	}
 	member := n.identity.Load().clone()
-	member.Member, member.Recovery = true, max(member.Recovery, admission.Recovery)
+	member.Member = true
+	member.Recovery = max(member.Recovery, admission.Recovery)
 	member.Known = make(map[int32]string)
 	maps.Copy(member.Known, admission.Known)
 	delete(member.Known, n.cfg.NodeID)
 	if admission.Server != string(transport.ServerID(n.cfg.NodeID)) {
 		member.Server = admission.Server
 	}
-	member.Catalog, member.Former = admission.Catalog, admission.Former
+	member.Catalog = admission.Catalog
+	member.Former = admission.Former
 	maps.Copy(member.Peers, admission.Addresses)
 	if err := member.save(n.cfg.DataDir); err != nil {
 		return false, err

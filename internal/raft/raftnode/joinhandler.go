@@ -30,19 +30,12 @@ func (n *Node) handleJoin(ctx context.Context, from transport.Hello, payload []b
 	response := joinResponse{Incarnation: n.cfg.Self.Incarnation, Peers: n.bootstrapNodes(), Witness: n.cfg.Self.Witness}
 	req.Enter = req.Enter || req.EnterAsWitness
 	if !n.Member() {
-		s, err := n.bootstrap.observe(from.NodeID, from.Incarnation)
-		if err != nil {
-			return nil, err
-		}
-		own := n.bootstrap.objection.Load()
-		if response.Changed, response.Unsure = s.changed, own == nil && (n.cfg.Broker != nil || n.cfg.Bootstrap.AllPeers); own != nil {
-			why := cmp.Or(own.broker, own.peerDown)
-			response.Objection, response.ObjectionKind = why.Text, why.Kind
-			response.Waits = own.broker.Text == "" && own.peerDown.Text != ""
-		}
-		return json.Marshal(response)
+		return n.respondBeforeMembership(from, response)
 	}
-	response.Member, response.Recovery, response.Catalog = true, n.identity.Load().Recovery, n.catalogVersion()
+
+	response.Member = true
+	response.Recovery = n.identity.Load().Recovery
+	response.Catalog = n.catalogVersion()
 	response.HasMajority = n.hasMajority()
 	response.Cluster = n.summaryFor(from.NodeID, req.Compares && (req.Cluster.Seed == 0 || req.Cluster.Seed != n.seed()))
 	if n.seedDiffers(from.NodeID, from.Incarnation, req.Cluster) {
@@ -50,6 +43,7 @@ func (n *Node) handleJoin(ctx context.Context, from transport.Hello, payload []b
 		response.setProblem(n.noteOtherCluster(from.NodeID, from.Incarnation, req.Cluster.Holds))
 		return json.Marshal(response)
 	}
+
 	n.noteBootstrapPeer(from, req)
 	n.noteNewerMember(from, req)
 	req.Enter = req.Enter && from.Recovery <= response.Recovery && n.checkCluster(from.NodeID, from.Incarnation) == nil
@@ -66,19 +60,42 @@ func (n *Node) handleJoin(ctx context.Context, from transport.Hello, payload []b
 	}
 	if err != nil {
 		response.setProblem(finding.ReasonFrom(err))
-		response.KnowsOther, response.KnowsNone = errors.Is(err, errOtherRegistered), errors.Is(err, errNotRegistered)
+		response.KnowsOther = errors.Is(err, errOtherRegistered)
+		response.KnowsNone = errors.Is(err, errNotRegistered)
 		response.Refused = !response.KnowsNone
 		return json.Marshal(response)
 	}
-	if response.Server = n.serverIDOf(from.NodeID, from.Incarnation); response.Server == "" {
+
+	response.Server = n.serverIDOf(from.NodeID, from.Incarnation)
+	if response.Server == "" {
 		response.setProblem(notVoting("the node is registered, but this member has not applied the registration yet: its next response will admit the node"))
 		return json.Marshal(response)
 	}
-	response.Admitted, response.Former = true, n.identity.Load().Former
+	response.Admitted = true
+	response.Former = n.identity.Load().Former
 	response.Catalog, response.Known = n.knownIncarnations()
 	response.Addresses = n.advertisedAddresses(response.Known)
 	if response.Catalog == 0 {
 		response.FirstConfiguration = n.initialAddresses()
+	}
+	return json.Marshal(response)
+}
+
+// respondBeforeMembership completes the response of a node that is no member yet, with its objection to forming a new cluster.
+func (n *Node) respondBeforeMembership(from transport.Hello, response joinResponse) ([]byte, error) {
+	s, err := n.bootstrap.observe(from.NodeID, from.Incarnation)
+	if err != nil {
+		return nil, err
+	}
+
+	own := n.bootstrap.objection.Load()
+	response.Changed = s.changed
+	response.Unsure = own == nil && (n.cfg.Broker != nil || n.cfg.Bootstrap.AllPeers)
+	if own != nil {
+		why := cmp.Or(own.broker, own.peerDown)
+		response.Objection = why.Text
+		response.ObjectionKind = why.Kind
+		response.Waits = own.broker.Text == "" && own.peerDown.Text != ""
 	}
 	return json.Marshal(response)
 }

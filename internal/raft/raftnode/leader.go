@@ -69,7 +69,9 @@ func (g *Group) noteLeader(r *raft.Raft, h *leaderHistory, leader int32) {
 		g.liveness.elections.end()
 		g.log.Info("leader changed", "group", g.ID, "old", l.From, "new", l.To, "term", l.Term, "why", l.Why, "gap", l.Gap.String())
 	}
-	h.last, h.lostAt, h.noneYet = leader, time.Time{}, false
+	h.last = leader
+	h.lostAt = time.Time{}
+	h.noneYet = false
 	g.setLeader(func(s *leaderSources) { s.raft = leader })
 }
 

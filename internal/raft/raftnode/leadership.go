@@ -74,7 +74,8 @@ func (g *Group) setLeading(l *Leadership) {
 // entry of the new term, the barrier, proves that (Raft section 8).
 func (g *Group) startLeading(ctx context.Context) {
 	r := g.Raft()
-	since, term := time.Now(), r.CurrentTerm()
+	since := time.Now()
+	term := r.CurrentTerm()
 	if err := g.awaitBarrier(ctx); err != nil {
 		g.log.Debug("lost leadership before the barrier", "error", err)
 		return
@@ -87,8 +88,13 @@ func (g *Group) startLeading(ctx context.Context) {
 	})
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	if ctx.Err() != nil || term <= g.liveness.abandonedTerm {
+		return
+	}
+
 	// Another term may have begun, and Raft's notification of it may be on its way.
-	if ctx.Err() == nil && term > g.liveness.abandonedTerm && r.State() == raft.Leader && r.CurrentTerm() == term && !g.machine.Suspended().Get() {
+	stillLeads := r.State() == raft.Leader && r.CurrentTerm() == term
+	if stillLeads && !g.machine.Suspended().Get() {
 		g.setLeading(l)
 	}
 }
@@ -107,7 +113,8 @@ func (g *Group) awaitBarrier(ctx context.Context) error {
 // notices. The lease stays revoked for the rest of the term, because TimeoutNow may arrive after the transfer has failed.
 func (g *Group) HoldsLease() bool {
 	g.mu.Lock()
-	l, transferred := g.Leading.Get(), g.transfers.timeoutNowTerm
+	l := g.Leading.Get()
+	transferred := g.transfers.timeoutNowTerm
 	g.mu.Unlock()
 	if l == nil || l.Term <= transferred {
 		return false
@@ -163,7 +170,9 @@ func (t Timing) readLease() time.Duration {
 // also counts responses to requests that were sent before the call, which prove nothing about the present. The check is therefore
 // repeated until a majority has responded to later requests.
 func (g *Group) VerifyLeader(ctx context.Context) error {
-	r, l, since := g.Raft(), g.Leading.Get(), time.Now()
+	r := g.Raft()
+	l := g.Leading.Get()
+	since := time.Now()
 	if r == nil || l == nil {
 		return proposer.ErrNotLeader
 	}

@@ -85,7 +85,8 @@ func (g *Group) ExpireLog(ctx context.Context, durable uint64) error {
 	if i == nil {
 		return nil
 	}
-	disk, step := i.stores.disk, g.ExpiryStep()
+	disk := i.stores.disk
+	step := g.ExpiryStep()
 	if disk.oldestAge() < trimSteps*step {
 		return nil
 	}

@@ -57,7 +57,8 @@ func (u *diskUse) of(dir string) int64 {
 		}
 		return nil
 	})
-	u.bytes, u.at = sum, time.Now()
+	u.bytes = sum
+	u.at = time.Now()
 	return u.bytes
 }
 

@@ -132,7 +132,8 @@ func entryChecksum(l *raft.Log, extensions []byte) uint32 {
 
 // withChecksums returns copies of the entries with checksums. Raft still uses the originals.
 func withChecksums(ls []*raft.Log) []*raft.Log {
-	copies, out := make([]raft.Log, len(ls)), make([]*raft.Log, len(ls))
+	copies := make([]raft.Log, len(ls))
+	out := make([]*raft.Log, len(ls))
 	for i, l := range ls {
 		ext := make([]byte, 0, len(l.Extensions)+entryChecksumLen)
 		ext = append(ext, l.Extensions...)
@@ -148,7 +149,8 @@ func stripChecksum(index uint64, l *raft.Log) error {
 	if n < 0 || l.Index != index || entryChecksum(l, l.Extensions[:n]) != binary.BigEndian.Uint32(l.Extensions[n:]) {
 		return fmt.Errorf("entry %d is not what was written: %w", index, errDamaged)
 	}
-	if l.Extensions = l.Extensions[:n]; n == 0 {
+	l.Extensions = l.Extensions[:n]
+	if n == 0 {
 		l.Extensions = nil
 	}
 	return nil

@@ -79,7 +79,8 @@ func (m *machine) Apply(l *raft.Log) any {
 
 	m.mu.Lock()
 	results, err := m.state.ApplyInTerm(l.Term, l.Index, l.Data)
-	growth, versions := m.state.Growth, m.versions()
+	growth := m.state.Growth
+	versions := m.versions()
 	m.changes.atMs.Store(time.Now().UnixMilli())
 	m.mu.Unlock()
 	if err != nil {
@@ -159,7 +160,8 @@ func (m *machine) read(f func(*fsm.Group)) {
 func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock() // Group.ReplaceState changes the state and the checkpoint together
-	index, state := m.state.Index, m.state.Encode()
+	index := m.state.Index
+	state := m.state.Encode()
 	if m.witness { // without a broker, the checkpoint can be the current state
 		m.checkpoint.advance(index, state)
 	}
@@ -192,13 +194,16 @@ func (m *machine) Restore(r io.ReadCloser) error {
 			return err
 		}
 	}
-	index, checkpoint := snap.CheckpointIndex, snap.Checkpoint
+	index := snap.CheckpointIndex
+	checkpoint := snap.Checkpoint
 	switch {
 	case snap.Incarnation != m.incarnation || installed != 0:
-		index, checkpoint = snap.Index, snap.State
+		index = snap.Index
+		checkpoint = snap.State
 	case !m.logReaches(index, snap.Index):
 		m.log.Warn("the raft log does not reach back to the checkpoint: the broker is compared with its peers", "tail", index, "snapshot", snap.Index)
-		index, checkpoint = snap.Index, snap.State
+		index = snap.Index
+		checkpoint = snap.State
 	default:
 		if _, err := fsm.DecodeGroup(checkpoint); err != nil {
 			return fmt.Errorf("restore the checkpoint: %w", err)

@@ -105,7 +105,8 @@ func (n *Node) Init() error {
 		n.setMemberProblem(finding.Reason{})
 	}
 	n.loadOtherCluster()
-	n.cfg.Self.ID, n.cfg.Self.Incarnation = n.cfg.NodeID, id.Incarnation
+	n.cfg.Self.ID = n.cfg.NodeID
+	n.cfg.Self.Incarnation = id.Incarnation
 	n.transport = transport.New(n.transportConfig(id), n)
 	n.transport.Handle(transport.MethodJoin, n.handleJoin)
 	n.transport.Handle(transport.MethodSubmit, n.handleSubmit)

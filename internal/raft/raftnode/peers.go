@@ -117,7 +117,8 @@ func (n *Node) saveCatalogNodes() error {
 		return nil // after a restart the catalog is as old as the newest snapshot
 	}
 	next, moved := n.mergeCatalogNodes(old, nodes)
-	next.Catalog, next.KnownWitness = version, fsm.WitnessOf(nodes)
+	next.Catalog = version
+	next.KnownWitness = fsm.WitnessOf(nodes)
 	for id, addr := range moved {
 		n.transport.SetPeer(id, addr)
 	}
@@ -155,7 +156,8 @@ func (n *Node) mergeCatalogNodes(old *identity, nodes map[int32]*fsm.CatalogNode
 		if id == n.cfg.NodeID {
 			continue
 		}
-		known, announced := n.peers.addresses[id], old.Peers[id]
+		known := n.peers.addresses[id]
+		announced := old.Peers[id]
 		if known == "" || announced != "" && announced != c.Raft {
 			if listed := n.cfg.Peers[id]; listed != "" && listed != c.Raft {
 				next.Outdated[id] = listed
@@ -187,7 +189,8 @@ func (n *Node) warnOfUnlistedMembers(nodes map[int32]*fsm.CatalogNode) {
 	if n.joinOnlySetting() != "" || slices.Equal(unlisted, n.peers.unlisted) {
 		return
 	}
-	if n.peers.unlisted = unlisted; len(unlisted) > 0 {
+	n.peers.unlisted = unlisted
+	if len(unlisted) > 0 {
 		n.log.Warn("raft.peers does not list all members", "members", fmt.Sprint(unlisted),
 			"why", "if this node loses its data_dir, it could bootstrap a second cluster (split brain)",
 			"next", "add the members to raft.peers, or set raft.join: true, before the next start")

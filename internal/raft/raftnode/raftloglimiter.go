@@ -51,8 +51,10 @@ func newRaftLogLimiter(log hclog.Logger, snapshotBytes, retain int64) *raftLogLi
 
 // connect connects the stores with the state machine. Call it before Raft starts.
 func (l *raftLogLimiter) connect(m *machine, s *stores) {
-	l.machine, l.disk = m, s.disk
-	m.logs, m.incarnation = s.logs, s.snaps.Incarnation
+	l.machine = m
+	l.disk = s.disk
+	m.logs = s.logs
+	m.incarnation = s.snaps.Incarnation
 	m.disk.Store(s.disk)
 	m.onProgress = l.noteProgress
 	s.snaps.OnInstalled = m.received.incoming.Store
@@ -69,7 +71,8 @@ func (l *raftLogLimiter) noteProgress(bytes int) {
 		return
 	}
 
-	applied, entries := l.applied.Add(int64(bytes)), l.entries.Add(1)
+	applied := l.applied.Add(int64(bytes))
+	entries := l.entries.Add(1)
 	if applied >= l.snapshotBytes || entries >= max(snapshotEntries, l.machine.checkpoint.snapshotSize.Load()/snapshotBytesPerEntry) {
 		watch.Signal(l.due)
 	}
@@ -90,7 +93,8 @@ func (l *raftLogLimiter) updateFull() {
 	margin := limit / 8 // hysteresis, so that full does not flap
 	if full := retained > limit || wasFull && retained > limit-margin; full != wasFull {
 		if now := time.Now(); full && now.Sub(l.warnedAt) >= warnAgain {
-			l.warned, l.warnedAt = true, now
+			l.warned = true
+			l.warnedAt = now
 			l.warnFull(retained, limit)
 		} else if !full && l.warned {
 			l.warned = false

@@ -117,7 +117,8 @@ type survivingLog struct {
 
 // readLogs reads all groups, so that every problem is found before anything changes.
 func (n *Node) readLogs() ([]survivingLog, error) {
-	logs, errs := make([]survivingLog, len(n.groups)), make([]error, len(n.groups))
+	logs := make([]survivingLog, len(n.groups))
+	errs := make([]error, len(n.groups))
 	for i, g := range n.groups {
 		errs[i] = g.withStores(func(s *stores) error { return g.readLog(s, &logs[i]) })
 	}
@@ -132,7 +133,8 @@ func (n *Node) checkPeers(id *identity, logs []survivingLog) error {
 
 	voters := make([][]int32, len(logs))
 	for i := range logs {
-		if voters[i] = votersIn(logs[i].configuration); len(voters[i]) == 0 {
+		voters[i] = votersIn(logs[i].configuration)
+		if len(voters[i]) == 0 {
 			voters[i] = slices.Collect(maps.Keys(peers.Peers))
 		}
 	}
@@ -207,7 +209,8 @@ func (g *Group) readLog(s *stores, r *survivingLog) (err error) {
 	if err := g.openSnapshots(s); err != nil {
 		return err
 	}
-	if r.diverged = s.hasMark(divergedKey); r.diverged {
+	r.diverged = s.hasMark(divergedKey)
+	if r.diverged {
 		g.log.Warn("this node's state of the Raft group has diverged: it may have applied entries that were never committed, and the recovery keeps them",
 			"group", g.ID, "next", "if another node's data_dir can be reached, recover that node instead")
 	}
@@ -217,12 +220,17 @@ func (g *Group) readLog(s *stores, r *survivingLog) (err error) {
 	}
 	for _, m := range metas {
 		if m.Index == s.snaps.Last().Index {
-			r.SnapshotIndex, r.LastIndex, r.LastTerm, r.configuration = m.Index, m.Index, m.Term, m.Configuration
+			r.SnapshotIndex = m.Index
+			r.LastIndex = m.Index
+			r.LastTerm = m.Term
+			r.configuration = m.Configuration
 		}
 	}
 
 	first, last := s.disk.sizes.Span()
-	r.Group, r.FirstIndex, r.LastIndex = g.ID, first, max(last, r.LastIndex)
+	r.Group = g.ID
+	r.FirstIndex = first
+	r.LastIndex = max(last, r.LastIndex)
 	for i := max(first, 1); i <= last; i++ {
 		var l raft.Log
 		if err := s.disk.read(i, &l); err != nil {

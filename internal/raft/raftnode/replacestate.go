@@ -52,7 +52,10 @@ func (g *Group) Digests() []digests.Sample { return g.machine.trust.digests.Samp
 
 // EncodeState returns the state, which has all entries up to index.
 func (g *Group) EncodeState() (index uint64, state []byte) {
-	g.machine.read(func(s *fsm.Group) { index, state = g.stateIndex(), s.Encode() })
+	g.machine.read(func(s *fsm.Group) {
+		index = g.stateIndex()
+		state = s.Encode()
+	})
 	return index, state
 }
 

@@ -71,7 +71,8 @@ func (n *Node) checkStaleDataDir(ctx context.Context, opened []*stores) error {
 // askBroker compares the states with the broker. If data_dir was copied or moved, it retries until the broker responds;
 // otherwise for at most Timing.BrokerWait.
 func (n *Node) askBroker(ctx context.Context, states []*fsm.Group) (ahead string, err error) {
-	timeout, copied := brokerTimeout, n.dataDirMoved()
+	timeout := brokerTimeout
+	copied := n.dataDirMoved()
 	try := func() error {
 		ctx, cancel := stall.WithTimeout(ctx, timeout)
 		defer cancel()
@@ -111,7 +112,8 @@ func (n *Node) askBroker(ctx context.Context, states []*fsm.Group) (ahead string
 
 // dataDirMoved reports whether data_dir has been copied or moved since the last start.
 func (n *Node) dataDirMoved() bool {
-	last, now := n.identity.Load().Place, placeOf(n.cfg.DataDir)
+	last := n.identity.Load().Place
+	now := placeOf(n.cfg.DataDir)
 	return last != "" && now != "" && last != now
 }
 
@@ -144,7 +146,8 @@ func (n *Node) savePlace() error {
 // lastState returns the state after every entry in the log, including entries that may not be committed. Unless data_dir is stale,
 // the broker cannot have records beyond this state.
 func (s *stores) lastState(group uint32) (*fsm.Group, error) {
-	state, from := fsm.NewGroup(group), uint64(0)
+	state := fsm.NewGroup(group)
+	from := uint64(0)
 	if last := s.snaps.Last(); last.ID != "" {
 		snap, err := s.snaps.Read(last.ID)
 		if err != nil {

@@ -36,7 +36,8 @@ func (g *Group) watchMainLoop(ctx context.Context, r *raft.Raft, trans *filter.T
 	stepDown := newStepDownMonitor(g, r, trans)
 	defer stepDown.resume()
 
-	before, term := g.indexes(r), r.CurrentTerm()
+	before := g.indexes(r)
+	term := r.CurrentTerm()
 	for ctx.Err() == nil {
 		began := time.Now()
 		reached := awaitMainLoop(ctx, trans)
@@ -51,7 +52,8 @@ func (g *Group) watchMainLoop(ctx context.Context, r *raft.Raft, trans *filter.T
 		idleFor = extendWhile(idleFor, now.last == before.last)
 		uncommitted = extendWhile(uncommitted, now.commit == before.commit && before.last > before.commit)
 		leadingFor = extendWhile(leadingFor, r.State() == raft.Leader && r.CurrentTerm() == term)
-		before, term = now, r.CurrentTerm()
+		before = now
+		term = r.CurrentTerm()
 
 		g.liveness.progress.idleFor.Store(int64(idleFor))
 		g.recordStall(stalledFor)

@@ -63,8 +63,10 @@ func (n *Node) handleGroupPace(_ context.Context, q groupTerm) (groupPace, error
 		return groupPace{}, errors.New("the Raft group does not run on this node")
 	}
 
-	disk, trans := n.DiskPace(), g.running.Load().trans
-	stalledFor, idleFor := time.Duration(g.liveness.progress.stalledFor.Load()), time.Duration(g.liveness.progress.idleFor.Load())
+	disk := n.DiskPace()
+	trans := g.running.Load().trans
+	stalledFor := time.Duration(g.liveness.progress.stalledFor.Load())
+	idleFor := time.Duration(g.liveness.progress.idleFor.Load())
 	return groupPace{
 		Slowest:  max(disk.Usual, disk.Waiting, stalledFor),
 		Receives: trans.ReceivedWithin(followerIdleAfter) || trans.ReceivesSnapshot() || stalledFor > 0 || idleFor < followerIdleAfter,
@@ -126,7 +128,8 @@ func (m *stepDownMonitor) hasHealthyMajority(ctx context.Context, term uint64, s
 	ctx, cancel := context.WithTimeout(ctx, pacePollTimeout)
 	defer cancel()
 
-	voters, self := m.g.Voters(), m.g.n.cfg.NodeID
+	voters := m.g.Voters()
+	self := m.g.n.cfg.NodeID
 	paces, errs := peercall.AskAll(Without(voters, self), func(id int32) (groupPace, error) {
 		return peercall.Ask[groupPace](ctx, m.g.n, id, transport.MethodGroupPace, groupTerm{m.g.ID, term})
 	})
@@ -167,7 +170,8 @@ func (m *stepDownMonitor) stepDown(term uint64, stalledFor, uncommitted time.Dur
 		"stands-still", stalledFor.String(), "uncommitted", uncommitted.String(),
 		"next", "check the disk of this node, and that large packets reach its peers")
 
-	m.steppedDownTerm, m.agreeingPolls = term, 0
+	m.steppedDownTerm = term
+	m.agreeingPolls = 0
 	g.abandonTerm(term)
 
 	// This node has the longest log, so it would win again. It starts no election until the other nodes have had time to elect a

@@ -112,7 +112,8 @@ func openStores(c storeConfig) (*stores, error) {
 		inner = c.hooks.log(c.group, inner)
 	}
 	s.disk = newGuardedLog(meteredLog{inner, c.meter, c.kind}, stable, s.guard, c.logger)
-	s.disk.rules.retain, s.disk.marks.began = c.retain, s.hasMark(logBeganKey)
+	s.disk.rules.retain = c.retain
+	s.disk.marks.began = s.hasMark(logBeganKey)
 	if err := s.disk.marks.loadGaps(); err != nil {
 		return nil, errors.Join(fmt.Errorf("read the gaps in the raft log in %s: %w", c.dir, err), s.close())
 	}
@@ -138,7 +139,8 @@ func (s *stores) openSnapshots(incarnation string, log hclog.Logger, wrap func(r
 		return err
 	}
 	s.snaps = snaps
-	s.disk.rules.covered, s.disk.rules.limit = snaps.Covered, snaps.TrimLimit
+	s.disk.rules.covered = snaps.Covered
+	s.disk.rules.limit = snaps.TrimLimit
 	snaps.BeforeInstall = s.disk.floor.NoteInstalled
 	return nil
 }
@@ -225,8 +227,10 @@ func (s *stores) openLogStore(c storeConfig) (raft.LogStore, error) {
 		if err != nil {
 			return nil, err
 		}
-		s.closers, s.fileOf = append(s.closers, b.Close), func(uint64) string { return path }
-		s.erase, s.parts = b.Erase, b
+		s.closers = append(s.closers, b.Close)
+		s.fileOf = func(uint64) string { return path }
+		s.erase = b.Erase
+		s.parts = b
 		return b, nil
 	}
 	w, err := walstore.Open(walstore.Config{Dir: path, SegmentBytes: c.segmentBytes, SegmentAge: c.segmentAge,
@@ -234,7 +238,8 @@ func (s *stores) openLogStore(c storeConfig) (raft.LogStore, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.closers, s.fileOf = append(s.closers, w.Close), w.FileOf
+	s.closers = append(s.closers, w.Close)
+	s.fileOf = w.FileOf
 	s.parts = w
 	return w, nil
 }

@@ -36,7 +36,8 @@ func (s *stores) check(incarnation string) error {
 // checkLog reads the whole log. Each entry must be intact, and the log must continue the newest
 // usable snapshot.
 func (s *stores) checkLog(last uint64) (err error) {
-	end, replacedUpTo := max(s.readMark(logEndKey), s.end.End()), s.readMark(logCutKey)
+	end := max(s.readMark(logEndKey), s.end.End())
+	replacedUpTo := s.readMark(logCutKey)
 	if last < end {
 		return fmt.Errorf("%s ends at entry %d, and ended at %d when this node stopped: %w", s.fileOf(last+1), last, end, errDamaged)
 	}

@@ -224,7 +224,8 @@ func (g *Group) setTransferNote(n transferNote) {
 	n.at = time.Now()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.transfers.last, g.transfers.consumed = n, false
+	g.transfers.last = n
+	g.transfers.consumed = false
 }
 
 // LastTransfer returns which node last began a transfer, and when this node learned of that. Any goroutine.

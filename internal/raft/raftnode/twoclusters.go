@@ -89,7 +89,10 @@ func (n *Node) summaryFor(peer int32, withTopics bool) clusterSummary {
 // the same cluster even if their seeds differ, because a log may contain a seed that was never committed.
 func (n *Node) seedDiffers(peer int32, incarnation string, s clusterSummary) bool {
 	own := n.seed()
-	return own != 0 && s.Seed != 0 && s.Seed != own && (s.Knows != n.Incarnation() || n.checkIdentity(peer, incarnation) != nil)
+	if own == 0 || s.Seed == 0 || s.Seed == own {
+		return false
+	}
+	return s.Knows != n.Incarnation() || n.checkIdentity(peer, incarnation) != nil
 }
 
 // isOfOtherCluster reports whether a peer's response comes from another cluster. An older build sends no seed, so the incarnations

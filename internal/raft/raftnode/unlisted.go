@@ -13,8 +13,11 @@ import (
 
 // describe adds to this node's Hello the values that a peer needs if this node is not in its raft.peers.
 func (n *Node) describe(h *transport.Hello) {
-	if h.Empty = !n.Member(); !h.Empty {
-		h.Seed, h.Catalog, h.HasMajority = uint64(n.seed()), n.catalogVersion(), n.hasMajority()
+	h.Empty = !n.Member()
+	if !h.Empty {
+		h.Seed = uint64(n.seed())
+		h.Catalog = n.catalogVersion()
+		h.HasMajority = n.hasMajority()
 	}
 }
 

@@ -105,7 +105,8 @@ func (s *stores) watchFiles(c storeConfig) error {
 		return err
 	}
 
-	s.guard.Hold, s.end.OnOverwritten = s.files.Write, s.files.NoteOverwritten
+	s.guard.Hold = s.files.Write
+	s.end.OnOverwritten = s.files.NoteOverwritten
 	s.guard.Holding = func() bool { return s.files.Problem().Text != "" }
 	s.snaps.OnNewest = func(newest []string) {
 		if slices.Equal(newest, snapshot) {
@@ -149,7 +150,8 @@ type watchedSegments struct {
 
 // Create retries while the directory has been moved away, because raft-wal never retries the creation of a segment.
 func (w watchedSegments) Create(dir, name string, size uint64) (f walstore.File, err error) {
-	path, again := filepath.Join(dir, name), false
+	path := filepath.Join(dir, name)
+	again := false
 	err = w.stores.files.Retry(func() error {
 		if err := w.stores.awaitInPlace(); err != nil {
 			return err

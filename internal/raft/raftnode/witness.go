@@ -33,7 +33,8 @@ func (n *Node) Witness() int32 {
 	if n.cfg.Self.Witness {
 		return n.cfg.NodeID
 	}
-	own, reported := n.identity.Load(), n.reportedWitness.Load()
+	own := n.identity.Load()
+	reported := n.reportedWitness.Load()
 	switch version, nodes := n.catalogNodes(); {
 	case version < own.Catalog:
 		if own.KnownWitness != 0 {

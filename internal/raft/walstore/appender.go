@@ -47,7 +47,8 @@ func (a *appender) recover(raw []byte) error {
 		}
 	}
 	fixedUpTo := end - end%a.file.Block()
-	a.fixedUpTo, a.tail = int64(fixedUpTo), bytes.Clone(raw[fixedUpTo:end])
+	a.fixedUpTo = int64(fixedUpTo)
+	a.tail = bytes.Clone(raw[fixedUpTo:end])
 	if n := writtenLen(raw[end:]); n > 0 {
 		a.tornTo = int64(end + n)
 	}
@@ -71,7 +72,8 @@ func (a *appender) Append(entries []types.LogEntry) error {
 	case a.indexStart != 0:
 		return types.ErrSealed
 	}
-	logs, size := *a.incoming, 0
+	logs := *a.incoming
+	size := 0
 	if len(logs) != len(entries) {
 		return fmt.Errorf("append %d entries while %d are stored", len(entries), len(logs))
 	}
@@ -88,7 +90,8 @@ func (a *appender) Append(entries []types.LogEntry) error {
 		}
 		size += frameLen(int(lengths[i]))
 	}
-	if a.failed = a.clearTorn(); a.failed == nil {
+	a.failed = a.clearTorn()
+	if a.failed == nil {
 		a.failed = a.commit(logs, lengths, size)
 	}
 	return a.failed
@@ -150,8 +153,11 @@ func (a *appender) commit(entries []*raft.Log, lengths []byteCount, size int) er
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.count += uint64(len(entries))
-	a.offsets, a.indexStart, a.complete = offsets, indexStart, indexStart != 0
-	a.fixedUpTo, a.tail = w.at+int64(whole), append(a.tail[:0], w.buf[whole:w.n]...)
+	a.offsets = offsets
+	a.indexStart = indexStart
+	a.complete = indexStart != 0
+	a.fixedUpTo = w.at + int64(whole)
+	a.tail = append(a.tail[:0], w.buf[whole:w.n]...)
 	if a.complete {
 		a.tail = nil
 	}
@@ -206,10 +212,13 @@ func (w *blockWriter) write(p []byte) {
 		if w.n == len(w.buf) {
 			w.flush(w.buf)
 			w.zeroed += zeroSectors(w.buf, w.began)
-			w.at, w.n, w.began = w.position(), 0, 0
+			w.at = w.position()
+			w.n = 0
+			w.began = 0
 		}
 		n := copy(w.buf[w.n:], p)
-		w.n, p = w.n+n, p[n:]
+		w.n += n
+		p = p[n:]
 	}
 }
 

@@ -53,7 +53,8 @@ func (b *writeBuffer) mapLarge() bool {
 	if err != nil {
 		return false
 	}
-	b.mapping, b.large = m, aligned(m, largeWrite, largeWrite)
+	b.mapping = m
+	b.large = aligned(m, largeWrite, largeWrite)
 	preferHugePage(b.large)
 	b.timer = time.AfterFunc(keepLarge, b.expire)
 	return true
@@ -82,7 +83,9 @@ func (b *writeBuffer) unmap() {
 	if b.large != nil {
 		b.timer.Stop()
 		_ = syscall.Munmap(b.mapping) // fails only for what is not mapped
-		b.mapping, b.large, b.used = nil, nil, false
+		b.mapping = nil
+		b.large = nil
+		b.used = false
 	}
 }
 

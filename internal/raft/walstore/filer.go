@@ -84,7 +84,8 @@ func (f *filer) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, error)
 func (f *filer) Open(info types.SegmentInfo) (types.SegmentReader, error) {
 	var opened *segmentFile
 	err := f.open(info, func(s *segmentFile, path string) error {
-		opened, s.complete = s, true
+		opened = s
+		s.complete = true
 		head := make([]byte, fileHeaderLen)
 		if _, err := s.file.ReadAt(head, 0); err != nil {
 			return fmt.Errorf("read its header: %w: %w", err, ErrDamaged)
@@ -94,7 +95,8 @@ func (f *filer) Open(info types.SegmentInfo) (types.SegmentReader, error) {
 		}
 		s.file.Finish()
 		if info.IndexStart != 0 {
-			s.count, s.indexStart = info.MaxIndex+1-info.BaseIndex, info.IndexStart
+			s.count = info.MaxIndex + 1 - info.BaseIndex
+			s.indexStart = info.IndexStart
 			return nil
 		}
 		return viewFile(path, func(raw []byte) error {

@@ -84,7 +84,8 @@ func checksumOK(raw []byte, from, commit int) bool {
 // only the last batch, which was never acknowledged. raft-wal would treat any damage as a torn write, and silently drop the
 // batches after it.
 func checkTorn(raw []byte) (end int, err error) {
-	from, at := 0, fileHeaderLen
+	from := 0
+	at := fileHeaderLen
 	for {
 		commit, ok := findCommit(raw, at)
 		if !ok {

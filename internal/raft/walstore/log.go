@@ -78,9 +78,11 @@ func (l *Log) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
 func (l *Log) StoreLogs(es []*raft.Log) error {
 	l.storing.Lock()
 	defer l.storing.Unlock()
-	blanks, pointers := make([]raft.Log, len(es)), make([]*raft.Log, len(es))
+	blanks := make([]raft.Log, len(es))
+	pointers := make([]*raft.Log, len(es))
 	for i, e := range es {
-		blanks[i].Index, pointers[i] = e.Index, &blanks[i]
+		blanks[i].Index = e.Index
+		pointers[i] = &blanks[i]
 	}
 	l.filer.incoming = es
 	defer func() { l.filer.incoming = nil }()

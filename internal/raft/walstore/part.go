@@ -43,7 +43,8 @@ func dataLength(head []byte) (length uint64, at int) {
 		if n <= 0 {
 			return 0, 0
 		}
-		length, at = v, at+n
+		length = v
+		at += n
 	}
 	return length, at
 }

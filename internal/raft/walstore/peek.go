@@ -26,7 +26,8 @@ func decodeInPlace(raw []byte, e *raft.Log) bool {
 	valid := true
 	number := func() uint64 {
 		v, n := binary.Uvarint(raw)
-		valid, raw = valid && n > 0, raw[max(n, 0):]
+		valid = valid && n > 0
+		raw = raw[max(n, 0):]
 		return v
 	}
 	sized := func() (b []byte) {
@@ -35,7 +36,8 @@ func decodeInPlace(raw []byte, e *raft.Log) bool {
 			valid = false
 			return nil
 		}
-		b, raw = raw[:n], raw[n:]
+		b = raw[:n]
+		raw = raw[n:]
 		return b
 	}
 

@@ -57,7 +57,9 @@ func finishRotation(meta types.MetaStore, filer *filer, segmentBytes int) error 
 	if err = errors.Join(err, w.Close()); err != nil || !sealed {
 		return err
 	}
-	tail.SealTime, tail.MaxIndex, tail.IndexStart = time.Now(), last, indexStart
+	tail.SealTime = time.Now()
+	tail.MaxIndex = last
+	tail.IndexStart = indexStart
 	s.Segments = append(s.Segments, types.SegmentInfo{ID: s.NextSegmentID, BaseIndex: last + 1, MinIndex: last + 1,
 		SizeLimit: uint32(segmentBytes), Codec: wal.CodecBinaryV1, CreateTime: time.Now()})
 	s.NextSegmentID++

@@ -88,7 +88,9 @@ func (s *segmentFile) GetLog(index uint64) (*types.PooledBuffer, error) {
 // find returns where the frame of an entry begins.
 func (s *segmentFile) find(index uint64) (int64, error) {
 	s.mu.RLock()
-	count, offsets, indexStart := s.count, s.offsets, s.indexStart
+	count := s.count
+	offsets := s.offsets
+	indexStart := s.indexStart
 	s.mu.RUnlock()
 	nth := index - s.info.BaseIndex
 	switch {

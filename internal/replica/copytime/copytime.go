@@ -55,9 +55,11 @@ func (w Work) AsSegments() time.Duration {
 
 // Time estimates the duration for segment files or for Produce. limit is recovery.copy_bytes_per_second, or 0 for no limit.
 func (w Work) Time(asSegments bool, limit int64) time.Duration {
-	unlimited, counted := w.ByProduce(), float64(w.Bytes)+float64(w.Fillers) // the limit counts a filler's offset as a byte
+	unlimited := w.ByProduce()
+	counted := float64(w.Bytes) + float64(w.Fillers) // the limit counts a filler's offset as a byte
 	if asSegments {
-		unlimited, counted = w.AsSegments(), float64(w.Bytes)
+		unlimited = w.AsSegments()
+		counted = float64(w.Bytes)
 	}
 
 	if limit <= 0 {
@@ -68,7 +70,8 @@ func (w Work) Time(asSegments bool, limit int64) time.Duration {
 
 // BothWays describes the estimates for segment files and for Produce, for use in a message.
 func (w Work) BothWays(limit int64) string {
-	seconds, slowed := w.Time(true, limit).Seconds(), ""
+	seconds := w.Time(true, limit).Seconds()
+	slowed := ""
 	if throttled, longer := Throttled(w.Bytes, seconds); longer {
 		slowed = fmt.Sprintf(" (%s if it is slowed for the clients)", progress.Estimate(throttled))
 	}

@@ -80,7 +80,8 @@ func surveyTopic(ctx context.Context, b Broker, t broker.TopicInfo, size int64) 
 	}
 
 	batches, records := extrapolate(raw, size)
-	w.Bytes, w.Batches = size, min(batches, offsets)
+	w.Bytes = size
+	w.Batches = min(batches, offsets)
 	w.Fillers += max(0, offsets-records)
 	return w, nil
 }
@@ -95,7 +96,9 @@ func extrapolate(sample []byte, size int64) (batches, records int64) {
 		}
 
 		if !b.IsFiller() {
-			bytes, batches, records = bytes+len(b), batches+1, records+int64(b.Count())
+			bytes += len(b)
+			batches++
+			records += int64(b.Count())
 		}
 		sample = rest
 	}

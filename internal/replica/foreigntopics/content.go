@@ -121,7 +121,8 @@ func (s *Scanner) readCopy(ctx context.Context, info broker.TopicInfo, topic uin
 	}
 	ends := make([]int64, info.Partitions)
 	for n := range out.Partitions {
-		if ends[n] = out.Partitions[n].End; out.Transactions {
+		ends[n] = out.Partitions[n].End
+		if out.Transactions {
 			beginHashAtEnd(&out.Partitions[n])
 		}
 	}
@@ -164,10 +165,14 @@ func (s *Scanner) readTopic(ctx context.Context, info broker.TopicInfo, topic ui
 		out.Bytes += r.unexpired(r.total)
 		out.Batches += r.unexpired(r.batches)
 		out.Fillers += r.p.End - r.unexpired(r.records)
-		out.LogAppendTime, out.sameID = out.LogAppendTime || r.logAppendTime, out.sameID || r.sameID
-		out.Transactions, out.IDTaken = out.Transactions || r.transactions, out.IDTaken || r.idTaken
-		if out.LastProducer = max(out.LastProducer, r.senders.highest); r.problem != "" {
-			out.Problem, out.Cause = fmt.Sprintf("partition %d %s", n, r.problem), r.cause
+		out.LogAppendTime = out.LogAppendTime || r.logAppendTime
+		out.sameID = out.sameID || r.sameID
+		out.Transactions = out.Transactions || r.transactions
+		out.IDTaken = out.IDTaken || r.idTaken
+		out.LastProducer = max(out.LastProducer, r.senders.highest)
+		if r.problem != "" {
+			out.Problem = fmt.Sprintf("partition %d %s", n, r.problem)
+			out.Cause = r.cause
 			return out, nil
 		}
 	}
@@ -177,7 +182,9 @@ func (s *Scanner) readTopic(ctx context.Context, info broker.TopicInfo, topic ui
 // beginHashAtEnd drops the last batch and the hash points inside the log. Replicas that get only the committed
 // records could not match them.
 func beginHashAtEnd(p *fsm.AdoptedPartition) {
-	if p.Last, p.HashPoints = (partlog.Header{}), nil; p.End > 0 {
+	p.Last = partlog.Header{}
+	p.HashPoints = nil
+	if p.End > 0 {
 		p.HashPoints = []partlog.HashPoint{partlog.Position{Offset: p.End, Next: partlog.Adopted(p.End), Hash: p.Hash}.Point()}
 	}
 }
@@ -246,7 +253,9 @@ func (s *partitionScan) take(raw []byte) string {
 		}
 	}
 	s.addMark(b)
-	s.total, s.batches, s.records = s.total+int64(len(b)), s.batches+1, s.records+min(int64(b.Count()), partlog.LastOffset(b)+1-s.p.Start)
+	s.total += int64(len(b))
+	s.batches++
+	s.records += min(int64(b.Count()), partlog.LastOffset(b)+1-s.p.Start)
 	s.senders.note(b)
 	s.noteKind(b)
 	b, _, _ = kafkawire.ParseBatch(partlog.AsCommitted(s.topic, s.p.End, raw)) // it was parsed above
@@ -255,7 +264,9 @@ func (s *partitionScan) take(raw []byte) string {
 	}
 	it := partlog.Of(b)
 	after := partlog.Position{Offset: s.pos, Hash: s.p.Hash}.Advance(it)
-	s.pos, s.p.Hash, s.bytes = after.Offset, after.Hash, s.bytes+int64(it.Length)
+	s.pos = after.Offset
+	s.p.Hash = after.Hash
+	s.bytes += int64(it.Length)
 	s.p.Last = partlog.Header{}
 	if s.pos == s.p.End && partlog.IsComplete(b) {
 		s.p.Last = it.Header
@@ -283,14 +294,18 @@ func (s *partitionScan) noteKind(b kafkawire.Batch) {
 	if afterGap {
 		s.p.GapsEnd = b.BaseOffset()
 	}
-	if afterGap || partlog.NeedsFlatCopy(b) || !s.compacted && (b.IsFiller() || emptiedFiller(b)) {
-		s.transactions, s.trail.TransactionsEnd = true, end
+	fillsGap := !s.compacted && (b.IsFiller() || emptiedFiller(b))
+	if afterGap || fillsGap || partlog.NeedsFlatCopy(b) {
+		s.transactions = true
+		s.trail.TransactionsEnd = end
 	}
 	if b.TimestampTypeAppend() {
-		s.logAppendTime, s.trail.AppendTimeEnd = true, end
+		s.logAppendTime = true
+		s.trail.AppendTimeEnd = end
 	}
 	if sender := partlog.SenderOf(b); sender.Of(s.topic) {
-		s.sameID, s.idTaken = true, sender.InTheWay(s.topic, s.p.End) // the last one counts
+		s.sameID = true
+		s.idTaken = sender.InTheWay(s.topic, s.p.End) // the last one counts
 	}
 }
 

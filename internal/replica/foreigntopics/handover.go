@@ -64,7 +64,8 @@ func (h CoordinatorReader) raisedByMarkers(ctx context.Context) (map[txnids.Prod
 	if err != nil {
 		return nil, err
 	}
-	raised, written := make(map[txnids.ProducerEpoch]bool), make(map[txnids.ProducerEpoch]bool)
+	raised := make(map[txnids.ProducerEpoch]bool)
+	written := make(map[txnids.ProducerEpoch]bool)
 	for _, t := range slices.DeleteFunc(topics, func(t broker.TopicInfo) bool { return t.Internal }) {
 		producers, err := h.b.Producers(ctx, t.Name, t.Partitions)
 		if errors.Is(err, broker.ErrUnsupported) { // such a broker raises an epoch only to fence its producer

@@ -59,17 +59,20 @@ func (p *Prescan) decodeJSON(text []byte) error {
 		return fmt.Errorf("it has no topics in version %d of the format", prescanVersion)
 	}
 
-	ids, lastID := make(map[uint64]bool), uint64(0)
+	ids := make(map[uint64]bool)
+	lastID := uint64(0)
 	for name, t := range stored.Topics {
 		if !t.valid() || ids[t.ID] {
 			return fmt.Errorf("its entry for topic %q is invalid", name)
 		}
-		ids[t.ID], lastID = true, max(lastID, t.ID)
+		ids[t.ID] = true
+		lastID = max(lastID, t.ID)
 	}
 
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.topics, p.lastID = stored.Topics, lastID
+	p.topics = stored.Topics
+	p.lastID = lastID
 	return nil
 }
 

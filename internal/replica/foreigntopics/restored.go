@@ -14,6 +14,7 @@ type RestoredLogs struct {
 // ScanRestored is Scan for a topic that this node has restored.
 func (s *Scanner) ScanRestored(ctx context.Context, name string, topic uint64, logs RestoredLogs) (*Content, error) {
 	own := New(s.self, s.owner, s.b)
-	own.restored, own.ofRestore = logs, true
+	own.restored = logs
+	own.ofRestore = true
 	return own.Scan(ctx, name, topic)
 }

@@ -87,10 +87,14 @@ func (s *partitionScan) rewindTo(l *scannedLog, i int) {
 	m := l.Marks[i]
 	s.trail = l.trail
 	s.trail.Marks = slices.Clone(l.Marks[:i])
-	s.pos, s.p.Hash = m.Base, m.Hash
+	s.pos = m.Base
+	s.p.Hash = m.Hash
 	s.p.GapsEnd = min(l.GapsEnd, m.Base)
-	s.bytes, s.spacing = m.SincePoint, l.Spacing
-	s.total, s.batches, s.records = m.Bytes, m.Batches, m.Records
+	s.bytes = m.SincePoint
+	s.spacing = l.Spacing
+	s.total = m.Bytes
+	s.batches = m.Batches
+	s.records = m.Records
 	s.transactions = min(l.TransactionsEnd, m.Base) > s.p.Start
 	s.logAppendTime = min(l.AppendTimeEnd, m.Base) > s.p.Start
 

@@ -180,9 +180,11 @@ func bounds(ctx context.Context, b Listed, node int32, info broker.TopicInfo) (*
 	if err != nil {
 		return nil, err
 	}
-	t, inOrder := &ForeignTopic{Name: info.Name}, make([]int64, info.Partitions)
+	t := &ForeignTopic{Name: info.Name}
+	inOrder := make([]int64, info.Partitions)
 	for n := range info.Partitions {
-		t.Partitions, inOrder[n] = append(t.Partitions, ForeignPartition{Start: starts[n], End: ends[n]}), ends[n]
+		t.Partitions = append(t.Partitions, ForeignPartition{Start: starts[n], End: ends[n]})
+		inOrder[n] = ends[n]
 	}
 	t.CopyID = CopyID(node, info.UUID, inOrder)
 	return t, nil

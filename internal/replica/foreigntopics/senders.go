@@ -56,7 +56,8 @@ func (s *senders) add(next fsm.AdoptedBatch) {
 	case s.last == nil:
 		s.last = make(map[int64][]fsm.AdoptedBatch)
 	}
-	if s.last[id] = append(kept, next); len(s.last) > 2*maxSenders {
+	s.last[id] = append(kept, next)
+	if len(s.last) > 2*maxSenders {
 		s.trim()
 	}
 }

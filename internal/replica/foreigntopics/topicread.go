@@ -71,7 +71,8 @@ func (t *topicRead) partition(ctx context.Context, n int32, log ForeignPartition
 		case startErr != nil:
 			return nil, fmt.Errorf("read the log start offset: %w", startErr)
 		case start > log.Start:
-			log.Start, log.End = start, max(start, log.End)
+			log.Start = start
+			log.End = max(start, log.End)
 		case errors.Is(err, errChanged):
 			earlier = nil
 		default:
@@ -93,7 +94,8 @@ func (t *topicRead) continued(ctx context.Context, n int32, log ForeignPartition
 			continue
 		}
 
-		r, found := t.newScan(log), false
+		r := t.newScan(log)
+		found := false
 		r.rewindTo(earlier, i)
 		err := t.read(ctx, n, r, m.Last, func(b kafkawire.Batch) bool {
 			found = m.is(b) || t.onlyCleaned(n, earlier, b)
@@ -130,7 +132,8 @@ func (t *topicRead) newScan(log ForeignPartition) *partitionScan {
 func (t *topicRead) onlyCleaned(n int32, earlier *scannedLog, b kafkawire.Batch) bool {
 	sameTopic := t.info.UUID != [16]byte{}
 	raised := leaderEpoch(t.info, n) > earlier.LeaderEpoch
-	return t.compacted && sameTopic && raised && epochOf(b) >= 0 && epochOf(b) <= earlier.LeaderEpoch
+	oldEpoch := epochOf(b) >= 0 && epochOf(b) <= earlier.LeaderEpoch
+	return t.compacted && sameTopic && raised && oldEpoch
 }
 
 func leaderEpoch(info broker.TopicInfo, n int32) int32 {

@@ -83,7 +83,9 @@ func (lc *logComparison) chooseEnd() error {
 		if want == nil || want.NextOffset < acked { // a leader's snapshot is about to be loaded
 			return errNotServed
 		}
-		lc.want, lc.log.view, lc.log.read = want, view, nil
+		lc.want = want
+		lc.log.view = view
+		lc.log.read = nil
 	}
 
 	if acked < lc.want.NextOffset {

@@ -118,13 +118,16 @@ func decodeTxnStatuses(b []byte) (f broker.TxnStatuses, rest []byte, ok bool) {
 	if len(b) < txnStatusesLen || b[8] > 1 {
 		return f, nil, false
 	}
-	f.Stable, f.Decided = int64(binary.BigEndian.Uint64(b)), b[8] == 1
-	n, rest := binary.BigEndian.Uint32(b[9:]), b[txnStatusesLen:]
+	f.Stable = int64(binary.BigEndian.Uint64(b))
+	f.Decided = b[8] == 1
+	n := binary.BigEndian.Uint32(b[9:])
+	rest = b[txnStatusesLen:]
 	if int64(n) > int64(len(rest)/8) {
 		return f, nil, false
 	}
 	for range n {
-		f.Aborted, rest = append(f.Aborted, int64(binary.BigEndian.Uint64(rest))), rest[8:]
+		f.Aborted = append(f.Aborted, int64(binary.BigEndian.Uint64(rest)))
+		rest = rest[8:]
 	}
 	return f, rest, f.Stable >= 0 && slices.IsSorted(f.Aborted)
 }
@@ -141,10 +144,13 @@ func decodeCopyResponse(b []byte) (copyResponse, error) {
 		batches: b[copyResponseLen:],
 	}
 	ok := true
-	if a.transactions = b[0] == transactionsVersion; a.transactions {
+	a.transactions = b[0] == transactionsVersion
+	if a.transactions {
 		a.txnStatuses, a.batches, ok = decodeTxnStatuses(a.batches)
 	}
-	if !ok || a.start < 0 || a.end < a.start || a.status != copyOK && !a.status.hasGaps() && len(a.batches) > 0 {
+	validRange := a.start >= 0 && a.end >= a.start
+	mayHaveBatches := a.status == copyOK || a.status.hasGaps()
+	if !ok || !validRange || len(a.batches) > 0 && !mayHaveBatches {
 		return copyResponse{}, fmt.Errorf("%w: a response for offsets %d to %d with %d bytes", errCopyMessage, a.start, a.end, len(a.batches))
 	}
 	return a, nil

@@ -39,7 +39,8 @@ func (f *Fetcher) progress(now time.Time) CopyProgress {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	p := CopyProgress{Percent: 100, BytesPerSecond: f.byteRate.PerSecond(now), TotalBytes: f.total}
-	done, all := f.ended, f.ended
+	done := f.ended
+	all := f.ended
 	for tp, r := range f.runs {
 		p.Partitions = append(p.Partitions, r.shown)
 		done += r.offsetsBelow(r.shown.At)
@@ -83,7 +84,9 @@ func (r *copyRun) register(from int64) {
 	defer r.fetcher.mu.Unlock()
 	r.shown = PartitionCopy{Topic: r.p.Topic(), TopicID: r.p.TP().Topic, Partition: r.p.TP().Partition, Peer: -1,
 		From: from, At: from, To: r.want.NextOffset, Started: time.Now()}
-	r.logStart, r.committed, r.compacted = r.want.LogStart, committedSample(r.want), compacted
+	r.logStart = r.want.LogStart
+	r.committed = committedSample(r.want)
+	r.compacted = compacted
 	r.fetcher.runs[r.p.TP()] = r
 }
 
@@ -98,7 +101,8 @@ func (r *copyRun) unregister() {
 		}
 	}
 	if len(r.fetcher.runs) == 0 {
-		r.fetcher.ended, r.fetcher.read = 0, sample{}
+		r.fetcher.ended = 0
+		r.fetcher.read = sample{}
 		clear(r.fetcher.comparing.copies.staged)
 	}
 }
@@ -106,7 +110,8 @@ func (r *copyRun) unregister() {
 func (r *copyRun) showPeer(node int32, reason string) {
 	r.fetcher.mu.Lock()
 	defer r.fetcher.mu.Unlock()
-	r.shown.Peer, r.shown.Reason = node, reason
+	r.shown.Peer = node
+	r.shown.Reason = reason
 }
 
 func (r *copyRun) showBytes(n int) {

@@ -112,7 +112,9 @@ func (r *copyRun) anchor(ctx context.Context, at partlog.Position) error {
 	case err != nil:
 		return err
 	}
-	r.at.Hash, r.at.anchored, r.proved = h, true, r.hashPoint.Offset == from
+	r.at.Hash = h
+	r.at.anchored = true
+	r.proved = r.hashPoint.Offset == from
 	return nil
 }
 
@@ -193,7 +195,8 @@ func (ch *chain) add(raw []byte, to int64) error {
 			return badPeerLogf("the batch at offset %d+%d has missing records or is misplaced, between offsets %d and %d",
 				b.BaseOffset(), b.LastOffsetDelta(), ch.Offset, to)
 		}
-		ch.Position, raw = ch.Advance(it), rest
+		ch.Position = ch.Advance(it)
+		raw = rest
 	}
 	return nil
 }
@@ -209,7 +212,10 @@ func readItem(topic uint64, b kafkawire.Batch) (partlog.Item, error) {
 
 // compareLast compares the local broker's last batch with a peer's, if nothing was copied yet.
 func (r *copyRun) compareLast(ctx context.Context, node int32) error {
-	if r.last == nil || r.p.Compacted() || r.at.Offset != r.shown.From || r.last.IsFiller() || r.last.BaseOffset() < r.p.Unhashed() {
+	if r.last == nil || r.p.Compacted() || r.at.Offset != r.shown.From {
+		return nil
+	}
+	if r.last.IsFiller() || r.last.BaseOffset() < r.p.Unhashed() {
 		return nil
 	}
 	response, err := r.ask(ctx, node, r.last.BaseOffset(), 1)
@@ -229,7 +235,8 @@ func (r *copyRun) compareLast(ctx context.Context, node int32) error {
 	if err != nil {
 		return badPeerLogf("the batch at offset %d: %v", r.last.BaseOffset(), err)
 	}
-	a, b := partlog.Of(theirs), partlog.Of(r.last)
+	a := partlog.Of(theirs)
+	b := partlog.Of(r.last)
 	if a.Header == b.Header || a.ByCopyProducer() { // the peer re-batched these records (flat.go)
 		return nil
 	}

@@ -36,7 +36,8 @@ type rebuildBackoff struct {
 
 // considerRebuild returns a QuarantineError if the topic should be rebuilt instead.
 func (r *copyRun) considerRebuild(ctx context.Context) error {
-	c, tp := r.fetcher, r.p.TP()
+	c := r.fetcher
+	tp := r.p.TP()
 	if r.files != nil || c.cfg.RebuildPeers == nil || time.Since(r.considered) < considerRebuildEvery {
 		return nil
 	}

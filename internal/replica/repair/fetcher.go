@@ -143,12 +143,15 @@ func (f *Fetcher) Fill(ctx context.Context, p CopyTarget, from int64, last kafka
 }
 
 func (r *copyRun) fill(ctx context.Context, from int64, last kafkawire.Batch, push func(base int64, b kafkawire.Batch) error) error {
-	c, p, want := r.fetcher, r.p, r.want
+	c := r.fetcher
+	p := r.p
+	want := r.want
 	flat := last != nil && partlog.Of(last).ByCopyProducer()
 	if flat || last != nil && partlog.LastOffset(last)+1 != from {
 		last = nil // generated locally, so no peer has it to compare
 	}
-	r.last, r.failed = WithoutRecords(last), make(map[int32]bool)
+	r.last = WithoutRecords(last)
+	r.failed = make(map[int32]bool)
 	r.push = r.throttledPush(ctx, push)
 	if from == 0 {
 		c.ForgetLogStart(p.TP())
@@ -208,7 +211,9 @@ const noCompletePeer = "no other node reports a complete replica of the partitio
 // problem says why. An error ends the copy.
 func (r *copyRun) tryPeers(ctx context.Context) (problem string, err error) {
 	problem = noCompletePeer
-	asked, against, gaps := 0, 0, 0
+	asked := 0
+	against := 0
+	gaps := 0
 	for _, node := range r.p.Trust().preferredFirst(r.fetcher.sources(r.p.TP())) {
 		if ctx.Err() != nil || r.at.Offset >= r.want.NextOffset {
 			return "", nil
@@ -244,8 +249,9 @@ func (r *copyRun) tryPeers(ctx context.Context) (problem string, err error) {
 		}
 		asked++
 		problem = fmt.Sprintf("node %d: %v", node, err)
-		if r.at.Offset > before {
-			against, gaps = -1, -1 // the peer's log continued the local one
+		if r.at.Offset > before { // the peer's log continued the local one
+			against = -1
+			gaps = -1
 		}
 	}
 	if asked > 0 && against == asked {

@@ -79,7 +79,8 @@ func (pc *peerCopy) fillers(ctx context.Context, run partlog.Run) error {
 // If a broker set the timestamps, each record keeps its own timestamp. Otherwise the timestamps of the remaining records would
 // change when the log cleaner removes one.
 func (pc *peerCopy) takeSurvivors(ctx context.Context, it partlog.Item) error {
-	b, end := it.Batch, pc.r.want.NextOffset
+	b := it.Batch
+	end := pc.r.want.NextOffset
 	complete := partlog.IsComplete(b)
 	if it.Kind == partlog.Filler || !complete && pc.takesCleaned(it) { // with a filler, the peer's log is a copy, too
 		if err := pc.noteGap(); err != nil {
@@ -89,7 +90,8 @@ func (pc *peerCopy) takeSurvivors(ctx context.Context, it partlog.Item) error {
 	if it.Kind == partlog.Filler && pc.r.files != nil {
 		return nil
 	}
-	if (complete || pc.takesCleaned(it)) && b.BaseOffset() >= pc.at.Offset && it.End() <= end && !b.TimesMoved() {
+	inRange := b.BaseOffset() >= pc.at.Offset && it.End() <= end
+	if (complete || pc.takesCleaned(it)) && inRange && !b.TimesMoved() {
 		if err := pc.advanceTo(ctx, it.At(it.Base)); err != nil {
 			return err
 		}

@@ -67,7 +67,8 @@ func (pc *peerCopy) fillFirst(ctx context.Context, batches []byte) (filled bool,
 
 // takeItem flattens, replays, copies or skips the peer's next batch, depending on the part of the log.
 func (pc *peerCopy) takeItem(ctx context.Context, it partlog.Item, txnStatus broker.TxnStatus) error {
-	compacted, unhashed := pc.r.p.Compacted(), pc.r.p.Unhashed()
+	compacted := pc.r.p.Compacted()
+	unhashed := pc.r.p.Unhashed()
 	switch adopted := it.Base < unhashed; {
 	case !compacted && it.Base > pc.nextAsk && !pc.gapBelow && !pc.r.p.Gaps().wasAdoptedBefore(it):
 		return badPeerLogf("the batch at offset %d should be at offset %d", it.Base, pc.nextAsk)

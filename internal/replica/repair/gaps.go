@@ -40,12 +40,16 @@ func (g Gaps) wasAdoptedBefore(it partlog.Item) bool {
 // FirstRecord returns the first offset in [from, to) at which the local broker has a record or a marker. Any goroutine may call
 // it.
 func (f *Fetcher) FirstRecord(ctx context.Context, p Partition, from, to int64) (offset int64, found bool, err error) {
-	b, topic, partition := f.cfg.Broker, p.Topic(), p.TP().Partition
+	b := f.cfg.Broker
+	topic := p.Topic()
+	partition := p.TP().Partition
 	start, end, err := b.LogEnd(ctx, topic, partition)
 	if err != nil {
 		return 0, false, fmt.Errorf("read the log end offset: %w", err)
 	}
-	for from, to = max(from, start), min(to, end); from < to; {
+	from = max(from, start)
+	to = min(to, end)
+	for from < to {
 		raw, start, err := b.Range(ctx, topic, partition, from, to, copyBytes)
 		switch {
 		case errors.Is(err, broker.ErrNoBatch) && start > from: // retention is deleting

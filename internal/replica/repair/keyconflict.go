@@ -53,7 +53,8 @@ func (s *ScrubStatus) ListConflicts(conflicts iter.Seq[KeyConflict]) {
 	all := slices.SortedFunc(conflicts, func(a, b KeyConflict) int {
 		return cmp.Or(cmp.Compare(codec.Flag(b.MissingLocally), codec.Flag(a.MissingLocally)), a.TP().Compare(b.TP()))
 	})
-	s.KeyConflictCount, s.KeyConflicts = len(all), all[:min(len(all), maxListedConflicts)]
+	s.KeyConflictCount = len(all)
+	s.KeyConflicts = all[:min(len(all), maxListedConflicts)]
 }
 
 // MissesKeys reports whether the broker may be missing a key's last record in the partition. If the list was cut off before the

@@ -76,7 +76,8 @@ var noRecords = lastRecords{offset: [2]int64{-1, -1}}
 func (l lastRecords) with(r keyed) lastRecords {
 	for side, has := range r.in {
 		if has && r.offset > l.offset[side] {
-			l.offset[side], l.tombstone[side] = r.offset, r.tombstone
+			l.offset[side] = r.offset
+			l.tombstone[side] = r.tombstone
 		}
 	}
 	return l

@@ -90,7 +90,8 @@ func (f *keyFile) checkRoom(more int64) error {
 // appendRun writes records that are sorted by key.
 func (f *keyFile) appendRun(records []keyed) error {
 	byOffset := func(a, b keyed) int { return cmp.Compare(a.offset, b.offset) }
-	base, top := slices.MinFunc(records, byOffset).offset, slices.MaxFunc(records, byOffset).offset
+	base := slices.MinFunc(records, byOffset).offset
+	top := slices.MaxFunc(records, byOffset).offset
 	data := encodeRun(records, base)
 	if err := f.checkRoom(int64(len(data))); err != nil {
 		return err
@@ -128,7 +129,9 @@ func (f *keyFile) close() {
 	if f.file != nil {
 		_ = f.file.Close() // its contents are no longer needed
 	}
-	f.file, f.size, f.runs = nil, 0, nil
+	f.file = nil
+	f.size = 0
+	f.runs = nil
 }
 
 func (f *keyFile) readers() (readers []runReader) {

@@ -48,7 +48,8 @@ func (x *keyIndex) checkRoom() {
 
 func (x *keyIndex) failOn(err error) {
 	if err != nil {
-		x.err, x.records = err, nil
+		x.err = err
+		x.records = nil
 		x.file.close()
 	}
 }
@@ -69,7 +70,8 @@ func (x *keyIndex) sort() {
 			last = noRecords
 		}
 		if with := last.with(r); with != last {
-			last, kept = with, append(kept, r)
+			last = with
+			kept = append(kept, r)
 		}
 	}
 	x.records = kept

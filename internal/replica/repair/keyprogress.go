@@ -60,7 +60,8 @@ func (m meteredKeys) read(ctx context.Context, from int64, maxBytes int32) (batc
 
 // compareCopyWith compares the keys of a copy with a peer's, and shows the progress meanwhile.
 func (f *Fetcher) compareCopyWith(ctx context.Context, p CopyTarget, node int32) (keyDifferences, error) {
-	tp, copies := p.TP(), &f.comparing.copies
+	tp := p.TP()
+	copies := &f.comparing.copies
 	end, _ := p.ServedEnd()
 	c := &comparedCopy{at: -1, shown: PartitionCopy{Topic: p.Topic(), TopicID: tp.Topic, Partition: tp.Partition, Peer: -1,
 		At: end, To: end, Started: time.Now(), Reason: "its keys are compared with another broker's"}}
@@ -80,7 +81,8 @@ func (f *Fetcher) compareCopyWith(ctx context.Context, p CopyTarget, node int32)
 		}
 	}()
 
-	here, there := localKeys{f.cfg.Broker, p, f.limiter, true}, peerKeys{f, tp, node, f.limiter}
+	here := localKeys{f.cfg.Broker, p, f.limiter, true}
+	there := peerKeys{f, tp, node, f.limiter}
 	return f.compareInTurn(ctx, p, node, meteredKeys{here, f, c}, meteredKeys{there, f, c})
 }
 

@@ -99,7 +99,8 @@ func (f *Fetcher) ProveKeys(ctx context.Context, p CopyTarget) error {
 				"topic", p.Topic(), "partition", p.TP().Partition, "effect", "a key that was deleted meanwhile may have its old value")
 			return nil
 		}
-		if end, _ := p.ServedEnd(); len(peers) == 0 {
+		end, _ := p.ServedEnd()
+		if len(peers) == 0 {
 			f.noteSalvage(ctx, p.TP(), Salvage{Kept: end, Resumes: end})
 		} else {
 			f.forgetSalvage(p.TP())

@@ -157,7 +157,8 @@ func (c *keyComparison) eachDiffering(ctx context.Context, visit func(lastRecord
 func (c *keyComparison) confirm(ctx context.Context) (keyDifferences, error) {
 	found := keyDifferences{end: c.end}
 	err := c.eachDiffering(ctx, func(last lastRecords) error {
-		d, slot := last.difference(), found.slotFor(last, c.lastGap)
+		d := last.difference()
+		slot := found.slotFor(last, c.lastGap)
 		if *slot != nil && (*slot).Offset() < d.Offset() {
 			return nil
 		}
@@ -213,7 +214,8 @@ func (c *keyComparison) merge(ctx context.Context, from, to int64, visit func(ke
 
 		for side := range cursors {
 			if k := &cursors[side]; len(k.records) > 0 && k.records[0].offset == next.offset {
-				next.in[side], k.records = true, k.records[1:]
+				next.in[side] = true
+				k.records = k.records[1:]
 			}
 		}
 		visit(next)
@@ -244,14 +246,16 @@ func (k *keyCursor) fill(ctx context.Context) (bool, error) {
 		}
 		k.c.index.checkRoom()
 		batches, start, end, err := k.log.read(ctx, k.from, k.maxBytes)
-		switch k.batches = batches; {
+		k.batches = batches
+		switch {
 		case err != nil:
 			return false, err
 		case len(batches) > 0:
 		case start > k.from:
 			k.from = start
 		case end > k.from && empty >= emptyReads: // compaction removed the rest
-			k.from, empty = end, 0
+			k.from = end
+			empty = 0
 		case !watch.Pause(ctx, minCopyPause):
 			return false, context.Cause(ctx)
 		case end > k.from:
@@ -277,6 +281,7 @@ func (k *keyCursor) takeBatch() error {
 	if err != nil {
 		return fmt.Errorf("read the keys from offset %d on: %w", k.from, err)
 	}
-	k.batches, k.from = rest, partlog.LastOffset(b)+1
+	k.batches = rest
+	k.from = partlog.LastOffset(b) + 1
 	return nil
 }

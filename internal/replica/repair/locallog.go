@@ -10,8 +10,10 @@ import (
 // readLocal reads the local broker's log from an offset on, and below end. With broker.ErrNoBatch the
 // response still says where the log starts.
 func readLocal(ctx context.Context, b CopyBroker, p KeySource, from, end int64, maxBytes int32) (a copyResponse, err error) {
-	topic, partition := p.Topic(), p.TP().Partition
-	switch a.transactions = p.HadTransactions(); {
+	topic := p.Topic()
+	partition := p.TP().Partition
+	a.transactions = p.HadTransactions()
+	switch {
 	case from >= end:
 		if a.start, _, err = b.LogEnd(ctx, topic, partition); err == nil && a.transactions {
 			a.txnStatuses.Stable, err = b.StableOffset(ctx, topic, partition)
@@ -22,7 +24,8 @@ func readLocal(ctx context.Context, b CopyBroker, p KeySource, from, end int64, 
 		a.batches, a.start, err = b.Range(ctx, topic, partition, from, end, maxBytes)
 	}
 	a.start = max(a.start, 0)
-	a.end, a.batches = max(end, a.start), p.AsCommitted(a.batches)
+	a.end = max(end, a.start)
+	a.batches = p.AsCommitted(a.batches)
 	return a, err
 }
 
@@ -36,7 +39,8 @@ func (r *copyResponse) committed() (batches []byte, start, end int64) {
 		b, rest, err := kafkawire.ParseBatch(raw)
 		switch {
 		case err != nil: // the reader will find it
-			batches, rest = append(batches, raw...), nil
+			batches = append(batches, raw...)
+			rest = nil
 		case b.ChecksumOK() && (b.IsControl() || r.txnStatuses.Of(b) == broker.Aborted):
 			batches = kafkawire.AppendEmptied(batches, b)
 		default:

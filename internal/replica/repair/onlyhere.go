@@ -181,7 +181,8 @@ func (u *unservedKeys) intact(raw []byte, from, end int64) (batches []byte) {
 		} else {
 			batches = kafkawire.AppendEmptied(batches, b)
 		}
-		from, raw = partlog.LastOffset(b)+1, rest
+		from = partlog.LastOffset(b) + 1
+		raw = rest
 	}
 	return batches
 }

@@ -48,7 +48,8 @@ func (pc *peerCopy) run(ctx context.Context, slot *slot) error {
 			return err
 		}
 		pc.beginFlat(&response)
-		pc.start, pc.lost = max(pc.start, response.start), pc.r.p.Gaps().Lost
+		pc.start = max(pc.start, response.start)
+		pc.lost = pc.r.p.Gaps().Lost
 		if response.status == copyBelowStart {
 			if pc.r.anotherStartsBelow(ctx, pc.node, min(response.start, end)) {
 				return errStartsLater
@@ -57,7 +58,8 @@ func (pc *peerCopy) run(ctx context.Context, slot *slot) error {
 				return &pushError{errOvertaken}
 			}
 			pc.r.fetcher.noteLogStart(pc.r.p.TP(), min(response.start, end))
-			pc.nextAsk, pc.gapBelow = min(response.start, end), true
+			pc.nextAsk = min(response.start, end)
+			pc.gapBelow = true
 			continue
 		}
 		if len(response.batches) == 0 {
@@ -118,7 +120,8 @@ func (pc *peerCopy) takeAll(ctx context.Context, response *copyResponse) error {
 		if err := pc.takeItem(ctx, it, response.txnStatuses.Of(b)); err != nil {
 			return err
 		}
-		pc.nextAsk, pc.gapBelow = behind, false
+		pc.nextAsk = behind
+		pc.gapBelow = false
 		raw = rest
 	}
 	return nil
@@ -194,12 +197,14 @@ func (pc *peerCopy) compareHash(ctx context.Context, cp partlog.HashPoint) error
 	if pc.at.anchored && pc.at.Hash != cp.Hash {
 		return pc.r.findWrongLog(ctx, pc.node, cp)
 	}
-	pc.at.Hash, pc.at.anchored = cp.Hash, true
+	pc.at.Hash = cp.Hash
+	pc.at.anchored = true
 	if err := pc.flush(); err != nil {
 		return err
 	}
 	pc.r.at = pc.at
-	pc.r.hashPoint, pc.r.proved = cp, true
+	pc.r.hashPoint = cp
+	pc.r.proved = true
 	return nil
 }
 
@@ -213,7 +218,8 @@ func (pc *peerCopy) flush() error {
 		pc.r.showAt(h.after.Offset, pc.r.cost(h.Length, int64(h.Count)))
 	}
 	clear(pc.buffered)
-	pc.buffered, pc.bytes = pc.buffered[:0], 0
+	pc.buffered = pc.buffered[:0]
+	pc.bytes = 0
 	return nil
 }
 

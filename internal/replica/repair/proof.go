@@ -142,7 +142,8 @@ func (v *verification) verify(ctx context.Context, p ScrubTarget, end int64, out
 			return
 		}
 		if err != nil {
-			out.proof.Pending, out.proof.Reason = true, err.Error()
+			out.proof.Pending = true
+			out.proof.Reason = err.Error()
 		}
 
 		if v.limiter.takeInBulk(ctx, out.read-before) != nil {
@@ -183,7 +184,9 @@ func (v *verification) step(ctx context.Context, sl *scrubbedLog, end int64, out
 		return more || sl.grown, errNotRead
 	}
 
-	out.proof.Ready, out.proof.Verified, out.proof.Start = true, sl.read.proved(), sl.start
+	out.proof.Ready = true
+	out.proof.Verified = sl.read.proved()
+	out.proof.Start = sl.start
 	return false, nil
 }
 
@@ -227,7 +230,8 @@ func (v *verification) counts(ps *pass, view View) bool {
 		return false
 	}
 
-	cfg, age := &v.s.cfg, v.since.Sub(ps.begun)
+	cfg := &v.s.cfg
+	age := v.since.Sub(ps.begun)
 	if cfg.BytesPerSecond <= 0 || ps.read.size < cfg.BytesPerSecond*int64(cheapRead/time.Second) {
 		return age < shortProofTTL
 	}

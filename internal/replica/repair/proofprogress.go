@@ -34,10 +34,12 @@ type unread struct {
 func (sl *scrubbedLog) unreadBelow(end int64) (u unread) {
 	var at int64
 	if want := sl.p.Committed(); want != nil {
-		at, u.sample = want.LogStart, committedSample(want)
+		at = want.LogStart
+		u.sample = committedSample(want)
 	}
 	if r := sl.read; r != nil && r.size > 0 {
-		at, u.sample = max(at, r.Offset), sample{offsets: r.Offset - r.from, bytes: r.size}
+		at = max(at, r.Offset)
+		u.sample = sample{offsets: r.Offset - r.from, bytes: r.size}
 	}
 
 	u.offsets = max(end-at, 0)
@@ -75,7 +77,9 @@ func (m *verifyMeter) note(results []*verified, began time.Time) {
 	maps.DeleteFunc(m.pending, func(_ fsm.TP, u unread) bool { return m.last.Sub(u.asked) > abandonedAfter })
 
 	m.progress = VerifyProgress{Partitions: len(m.pending), Seconds: -1}
-	took, read, rest := m.last.Sub(m.began), float64(m.read), m.bytesLeft()
+	took := m.last.Sub(m.began)
+	read := float64(m.read)
+	rest := m.bytesLeft()
 	if left, known := progress.Left(took, read, rest); known {
 		m.progress.Percent = 100 * read / (read + rest)
 		m.progress.BytesPerSecond = read / took.Seconds()

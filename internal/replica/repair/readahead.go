@@ -25,11 +25,13 @@ const (
 	// being written, and the next response.
 	bytesPerCopy = maxBufferedBytes + 2*copyBytes
 	// A Produce request takes one batch of each partition, so small batches need many partitions at once.
-	minParallelCopies, maxParallelCopies = 4, 32
+	minParallelCopies = 4
+	maxParallelCopies = 32
 	// A response has at least one batch, however large. At most maxLargeFetches copies at a time may therefore send a request
 	// whose response could exceed their memory: a copy's first request for batches, and the request after a response above
 	// largeResponse.
-	maxLargeFetches, largeResponse = 4, 2 * copyBytes
+	maxLargeFetches = 4
+	largeResponse   = 2 * copyBytes
 )
 
 // maxCopies returns how many partitions are copied at the same time. The others wait in order.
@@ -70,7 +72,8 @@ func (a *readAhead) read(ctx context.Context, from int64) (copyResponse, error) 
 	if a.next == nil || a.next.from != from {
 		a.begin(ctx, from)
 	}
-	q, began := a.next, time.Now()
+	q := a.next
+	began := time.Now()
 	<-q.done
 	waited := time.Since(began)
 	a.stop()
@@ -78,7 +81,8 @@ func (a *readAhead) read(ctx context.Context, from int64) (copyResponse, error) 
 		return copyResponse{}, q.err
 	}
 	if n := int64(len(q.response.batches)); n > 0 {
-		if a.small = n <= max(a.size, largeResponse); a.small {
+		a.small = n <= max(a.size, largeResponse)
+		if a.small {
 			a.release()
 		}
 	}
@@ -158,7 +162,8 @@ func sampleOf(raw []byte) (s sample) {
 		if err != nil {
 			break
 		}
-		from, end := b.BaseOffset(), partlog.LastOffset(b)+1
+		from := b.BaseOffset()
+		end := partlog.LastOffset(b) + 1
 		if s.offsets > 0 {
 			from = s.end
 		}

@@ -52,7 +52,9 @@ func newReading(start, unhashed int64, want *fsm.Partition) *reading {
 	r := &reading{from: start, first: true, Position: partlog.Position{Offset: start}, chained: start == 0, unhashed: unhashed}
 	for _, c := range want.HashPoints {
 		if c.Offset == start {
-			r.chained, r.Hash, r.anchor = true, c.Hash, start
+			r.chained = true
+			r.Hash = c.Hash
+			r.anchor = start
 		}
 	}
 	return r
@@ -76,7 +78,9 @@ func (r *reading) missing(format string, args ...any) *finding {
 
 // checkBatch checks the broker's batch at the position, and advances past it. Batches at or above offset to are not checked yet.
 func (r *reading) checkBatch(tp fsm.TP, b kafkawire.Batch, want *fsm.Partition, to int64, gaps Gaps) *finding {
-	base, next, compacted := b.BaseOffset(), partlog.LastOffset(b)+1, gaps.Anywhere
+	base := b.BaseOffset()
+	next := partlog.LastOffset(b) + 1
+	compacted := gaps.Anywhere
 	switch {
 	case b.LastOffsetDelta() < 0 || next <= r.Offset:
 		return newFinding(CauseCorrupt, r.Offset, "the broker has a batch there that says it holds offsets %d to %d", base, next-1)
@@ -95,19 +99,23 @@ func (r *reading) checkBatch(tp fsm.TP, b kafkawire.Batch, want *fsm.Partition, 
 	gap, unexplained := r.gapUpTo(it, gaps)
 	switch {
 	case compacted:
-		if r.chained = false; unexplained && r.gap == nil {
+		r.chained = false
+		if unexplained && r.gap == nil {
 			r.gap = &gap
 		}
 	case unexplained:
 		f := newFinding(CauseDivergent, gap, "there is no record, and no loss of it was accepted")
-		f.gap, f.lateStart = true, true
+		f.gap = true
+		f.lateStart = true
 		return f
 	default:
 		if f := r.checkOrder(it, want, gaps.Some); f != nil {
 			return f
 		}
 	}
-	r.Offset, r.first, r.records = next, false, r.records || it.Kind != partlog.Filler
+	r.Offset = next
+	r.first = false
+	r.records = r.records || it.Kind != partlog.Filler
 	return nil
 }
 
@@ -131,15 +139,21 @@ func (r *reading) gapUpTo(it partlog.Item, gaps Gaps) (offset int64, unexplained
 func (r *reading) checkOrder(it partlog.Item, want *fsm.Partition, mayBeFlat bool) *finding {
 	if !it.Kind.Committed() || it.Base < r.unhashed || mayBeFlat && it.ByCopyProducer() {
 		// A copy filled offsets that its source did not have, or re-batched records. Such batches may span hash points.
-		r.chained, r.Next = false, partlog.EpochSequence{}
+		r.chained = false
+		r.Next = partlog.EpochSequence{}
 		return r.compareHash(want, it.End()-1, it.End())
 	}
 	if err := r.Admits(it.EpochSequence()); err != nil && !r.first {
 		return newFinding(CauseDivergent, it.Base, "the batch there %v", err)
 	}
+	// The offset moves only if nothing is found.
 	after := r.Advance(it)
-	r.Next, r.Hash = after.Next, after.Hash // the offset moves only if nothing is found
-	if w := want.LastBatch; it.End() == want.NextOffset && w.Count > 0 && it.Header != w && !(r.first && it.IsRestOf(w)) {
+	r.Next = after.Next
+	r.Hash = after.Hash
+
+	w := want.LastBatch
+	isLast := it.End() == want.NextOffset && w.Count > 0
+	if isLast && it.Header != w && !(r.first && it.IsRestOf(w)) {
 		return newFinding(CauseDivergent, it.Base, "the last batch there is not the committed one: it has %d offsets, but the committed batch has %d at offset %d",
 			it.Count, w.Count, w.Base)
 	}
@@ -152,9 +166,11 @@ func (r *reading) compareHash(want *fsm.Partition, base, next int64) *finding {
 	if i < len(want.HashPoints) && want.HashPoints[i].Offset < next {
 		return newFinding(CauseDivergent, base, "the batch there ends at offset %d, but a committed batch begins at %d", next, want.HashPoints[i].Offset)
 	}
-	hash, ok := want.Hash, next == want.NextOffset
+	hash := want.Hash
+	ok := next == want.NextOffset
 	if i < len(want.HashPoints) && want.HashPoints[i].Offset == next {
-		hash, ok = want.HashPoints[i].Hash, true
+		hash = want.HashPoints[i].Hash
+		ok = true
 	}
 	switch {
 	case !ok:
@@ -162,6 +178,8 @@ func (r *reading) compareHash(want *fsm.Partition, base, next int64) *finding {
 	case r.chained && r.Hash != hash:
 		return newFinding(CauseDivergent, r.anchor, "something between there and offset %d is not what was committed: its hash differs", next)
 	}
-	r.chained, r.Hash, r.anchor = true, hash, next
+	r.chained = true
+	r.Hash = hash
+	r.anchor = next
 	return nil
 }

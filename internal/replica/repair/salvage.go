@@ -97,7 +97,8 @@ func (f *Fetcher) sources(tp fsm.TP) []int32 {
 // Examine keeps a quarantined replica's Salvage up to date while no peer has the partition, until ctx ends.
 func (f *Fetcher) Examine(ctx context.Context, p ScrubTarget, cause Cause) {
 	defer f.forgetSalvage(p.TP())
-	left, began := Salvage{Kept: -1}, p.Now()
+	left := Salvage{Kept: -1}
+	began := p.Now()
 	for f.cfg.Loss != nil && watch.Pause(ctx, salvageEvery) {
 		if len(f.cfg.Peers.Complete(p.TP())) > 0 {
 			f.forgetSalvage(p.TP())
@@ -193,7 +194,8 @@ func (f *Fetcher) decidedEnd(ctx context.Context, p KeySource, end int64) (int64
 
 // fillAcceptedLoss handles a copy without a complete peer. If the loss was accepted, it pads the rest with fillers.
 func (r *copyRun) fillAcceptedLoss(ctx context.Context) error {
-	c, tp := r.fetcher, r.p.TP()
+	c := r.fetcher
+	tp := r.p.TP()
 	if c.cfg.Loss == nil || len(c.cfg.Peers.Complete(tp)) > 0 {
 		c.forgetSalvage(tp)
 		return nil
@@ -231,7 +233,9 @@ func (r *copyRun) fillAcceptedLoss(ctx context.Context) error {
 // recordLostRange records the lost range in the catalog, before the rest of the copy is padded from offset from.
 func (r *copyRun) recordLostRange(ctx context.Context, accepted fsm.Loss, from int64) error {
 	l := accepted
-	if l.From, l.To = max(from, l.From), min(r.want.NextOffset, l.To); l.From >= l.To {
+	l.From = max(from, l.From)
+	l.To = min(r.want.NextOffset, l.To)
+	if l.From >= l.To {
 		return nil
 	}
 	if err := r.fetcher.cfg.Lose(ctx, l); err != nil {
@@ -248,12 +252,14 @@ func (f *Fetcher) respondSalvaged(ctx context.Context, req copyRequest, p KeySou
 		return copyResponse{status: copyNotReady}, nil
 	}
 	a, err := readLocal(ctx, f.cfg.Broker, p, req.from, l.From, min(req.max, copyBytes))
-	a.status, a.end = copyGaps, max(l.To, a.start)
+	a.status = copyGaps
+	a.end = max(l.To, a.start)
 	if !p.Gaps().Anywhere {
 		a.status = copyLost
 	}
 	if errors.Is(err, broker.ErrNoBatch) && a.start > req.from {
-		a.status, err = copyBelowStart, nil
+		a.status = copyBelowStart
+		err = nil
 	}
 	_, end, endErr := f.cfg.Broker.LogEnd(ctx, p.Topic(), req.tp.Partition)
 	if err := errors.Join(err, endErr); err != nil {

@@ -280,7 +280,8 @@ func (s *Scrubber) logOf(p ScrubTarget) *scrubbedLog {
 // topics.
 func (s *Scrubber) checkEnds(ctx context.Context, all []*scrubbedLog) {
 	looked := make(map[uint64]bool)
-	fresh, ready := 0, 0
+	fresh := 0
+	ready := 0
 	var oldest time.Time
 	for _, sl := range all {
 		if ctx.Err() != nil {
@@ -305,7 +306,8 @@ func (s *Scrubber) checkEnds(ctx context.Context, all []*scrubbedLog) {
 	s.host.ForgetDeletedTopics()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.stats.Partitions, s.stats.Verified = ready, fresh
+	s.stats.Partitions = ready
+	s.stats.Verified = fresh
 	s.oldest = oldest
 }
 
@@ -343,7 +345,8 @@ func (s *Scrubber) Status() ScrubStatus {
 	// The age also grows while the scrub hangs.
 	if !s.oldest.IsZero() {
 		age := time.Since(s.oldest)
-		stats.OldestPassSeconds, stats.Overdue = int64(age.Seconds()), age > s.cfg.Interval+overdueAfter
+		stats.OldestPassSeconds = int64(age.Seconds())
+		stats.Overdue = age > s.cfg.Interval+overdueAfter
 	}
 	return stats
 }

@@ -92,7 +92,8 @@ func checksOf(partitions []ScrubTarget, checks map[ScrubTarget]*keyCheck) map[Sc
 
 // currentCheck returns k, or a new check if one is due.
 func (s *Scrubber) currentCheck(p ScrubTarget, k *keyCheck) *keyCheck {
-	period, mismatches := p.Trust().report().period, p.Trust().mismatchCount()
+	period := p.Trust().report().period
+	mismatches := p.Trust().mismatchCount()
 
 	if k == nil || k.mismatches != mismatches || k.period != period || time.Since(k.began)/keysEvery >= s.cfg.Interval {
 		return &keyCheck{period: period, mismatches: mismatches, began: time.Now(), end: -1, results: make(map[int32]keyResult)}
@@ -136,7 +137,8 @@ func (s *Scrubber) scrubKeys(ctx context.Context, c *Fetcher, p ScrubTarget, k *
 	}
 
 	k.done = vote.confirms(c.others(p))
-	k.tooFew, k.tooFewAt = peers, time.Now()
+	k.tooFew = peers
+	k.tooFewAt = time.Now()
 	if !k.done && vote.own != weightConfirmed { // a replica that began empty is confirmed, but not yet stored as independent
 		return nil
 	}
@@ -154,7 +156,8 @@ func (f *Fetcher) others(p Partition) (nodes []int32, known bool) {
 // as soon as the replica is confirmed. whole is false if a comparison has failed.
 func (s *Scrubber) compareWithPeers(ctx context.Context, c *Fetcher, p ScrubTarget, k *keyCheck, peers []int32) (vote keyVote, whole bool) {
 	own := p.Trust().report()
-	vote.own, whole = own.weight, true
+	vote.own = own.weight
+	whole = true
 
 	for _, peer := range c.peerTrusts(ctx, p.TP(), peers) {
 		r, known := k.results[peer.node]
@@ -184,7 +187,8 @@ var errEndsTooEarly = errors.New("the peer lags, or a transaction is still open"
 // compareUpTo compares the keys only if both logs reach end. A comparison that stopped short of a hole would wrongly confirm the
 // replica.
 func (s *Scrubber) compareUpTo(ctx context.Context, c *Fetcher, p ScrubTarget, node int32, end int64) (found keyDifferences, err error) {
-	here, there := localKeys{c.cfg.Broker, p, s.limiter, false}, peerKeys{c, p.TP(), node, s.limiter}
+	here := localKeys{c.cfg.Broker, p, s.limiter, false}
+	there := peerKeys{c, p.TP(), node, s.limiter}
 
 	err = c.runComparison(p, node, here, there, func(comparison *keyComparison) error {
 		_, reached, _, err := comparison.bounds(ctx)

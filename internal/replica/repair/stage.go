@@ -74,7 +74,8 @@ func (r *copyRun) withoutPeers(ctx context.Context) error {
 	case r.files.begun:
 		return nil
 	case r.at.Offset > 0: // it has only skipped to a peer's log start
-		r.hashPoint, r.proved = partlog.HashPoint{}, false
+		r.hashPoint = partlog.HashPoint{}
+		r.proved = false
 		if err := r.anchor(ctx, partlog.Position{}); err != nil {
 			return err
 		}
@@ -113,7 +114,8 @@ func (f *stagedFiles) readSome(from, to int64) ([]byte, error) {
 // needed below the log start offset, or anywhere in a compacted log. Other logs must have no gaps, because the scrub treats a gap
 // as a missing batch.
 func (pc *peerCopy) skip(run partlog.Run) partlog.Run {
-	f, to := pc.r.files, run.From.Offset
+	f := pc.r.files
+	to := run.From.Offset
 	if f == nil {
 		return run
 	}

@@ -20,7 +20,9 @@ func (s sample) density() (d density, known bool) {
 }
 
 func (s *sample) add(o sample) {
-	s.offsets, s.cost, s.bytes = s.offsets+o.offsets, s.cost+o.cost, s.bytes+o.bytes
+	s.offsets += o.offsets
+	s.cost += o.cost
+	s.bytes += o.bytes
 }
 
 // committedSample returns what the state machine knows of a log's size.
@@ -52,7 +54,8 @@ func (r *copyRun) density() (d density, known bool) {
 // workLeft returns the throttle cost of the rest of a copy, and the bytes that the rate limit counts for it. The caller holds mu.
 func (r *copyRun) workLeft(peerStart int64, d density) (cost, limited float64) {
 	fillers, records := r.offsetsLeft(peerStart)
-	bytes, cost := records*d.bytes, records*d.cost
+	bytes := records * d.bytes
+	cost = records * d.cost
 
 	// The density of a compacted log varies along the log. A continued copy needs at most the log's whole size.
 	if unread := float64(max(r.size-r.read.bytes, 0)); r.size > 0 && (r.shown.From == 0 || unread < bytes) {
@@ -60,7 +63,8 @@ func (r *copyRun) workLeft(peerStart int64, d density) (cost, limited float64) {
 		if r.read.bytes > 0 {
 			perByte = float64(r.read.cost-r.read.offsets*throttle.OffsetCost) / float64(r.read.bytes)
 		}
-		bytes, cost = unread, unread*perByte+records*throttle.OffsetCost
+		bytes = unread
+		cost = unread*perByte + records*throttle.OffsetCost
 	}
 
 	if r.files != nil {

@@ -80,7 +80,8 @@ func (t *ReplicaTrust) Connected(empty bool) error {
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.period, t.confirmed = t.period+1, false
+	t.period++
+	t.confirmed = false
 	return nil
 }
 
@@ -95,7 +96,8 @@ func (t *ReplicaTrust) beginPeriod(confirmed bool) error {
 	defer t.storing.Unlock()
 
 	t.mu.Lock()
-	t.period, t.confirmed = t.period+1, confirmed
+	t.period++
+	t.confirmed = confirmed
 	t.mu.Unlock()
 
 	return t.store(false)
@@ -109,7 +111,9 @@ func (t *ReplicaTrust) confirm(period uint64) error {
 	t.mu.Lock()
 	valid := t.period == period
 	if valid {
-		t.confirmed, t.sources, t.preferred = true, nil, nil
+		t.confirmed = true
+		t.sources = nil
+		t.preferred = nil
 	}
 	t.mu.Unlock()
 
@@ -184,7 +188,8 @@ func (t *ReplicaTrust) isSource(node int32) bool {
 func (t *ReplicaTrust) preferSources(nodes []int32) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.sources, t.preferred = nil, nodes
+	t.sources = nil
+	t.preferred = nodes
 }
 
 // preferredFirst returns the nodes, with those from preferSources first.

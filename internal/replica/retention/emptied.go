@@ -31,7 +31,8 @@ func (e *Enforcer) emptiedLoop(ctx context.Context) {
 		}
 		now := make(map[uint64]emptied)
 		for topic, ends := range e.emptyTopics() {
-			if now[topic] = (emptied{ends, 1}); before[topic].ends == ends {
+			now[topic] = emptied{ends, 1}
+			if before[topic].ends == ends {
 				now[topic] = emptied{ends, before[topic].looks + 1}
 			}
 			if now[topic].looks < emptyAfter {
@@ -49,7 +50,8 @@ func (e *Enforcer) emptiedLoop(ctx context.Context) {
 
 // emptyTopics returns the topics whose records have all been deleted, each with the sum of its log end offsets.
 func (e *Enforcer) emptyTopics() map[uint64]int64 {
-	ends, used := make(map[uint64]int64), make(map[uint64]bool)
+	ends := make(map[uint64]int64)
+	used := make(map[uint64]bool)
 	for _, g := range e.node.Groups() {
 		g.Read(func(s *fsm.Group) {
 			for tp, p := range s.Partitions {

@@ -117,7 +117,8 @@ func (x *expiry) newStart(ctx context.Context) (int64, error) {
 }
 
 func (x *expiry) byTime(ctx context.Context) (start int64, err error) {
-	if start = x.start; x.limits.ms < 0 {
+	start = x.start
+	if x.limits.ms < 0 {
 		return start, nil
 	}
 	for _, s := range x.spans {
@@ -161,7 +162,9 @@ func (x *expiry) readByTime(ctx context.Context, start int64, s fsm.Span) (int64
 		case x.limits.batchExpired(b, s.UntimedMs, x.now):
 			x.fillers = kafkawire.Offsets{First: next, End: next}
 		default:
-			x.firstFrom, x.firstEnd, x.firstMs = x.fillers.First, next, b.MaxTimestamp()
+			x.firstFrom = x.fillers.First
+			x.firstEnd = next
+			x.firstMs = b.MaxTimestamp()
 			return false
 		}
 		return true
@@ -174,13 +177,17 @@ func (x *expiry) readByTime(ctx context.Context, start int64, s fsm.Span) (int64
 // waitsForClock reports whether the log begins with a batch without timestamps, which ages by the Raft group's clock.
 func (x *expiry) waitsForClock() bool {
 	first := x.spans[0]
-	return x.limits.ms >= 0 && (!first.Unread && first.UntimedMs > 0 || x.firstEnd > x.start && x.firstMs < 0)
+	untimedSpan := !first.Unread && first.UntimedMs > 0
+	untimedBatch := x.firstEnd > x.start && x.firstMs < 0
+	return x.limits.ms >= 0 && (untimedSpan || untimedBatch)
 }
 
 func (x *expiry) bySize(ctx context.Context) (int64, error) {
 	limit := x.limits.bytes
 	if now := (sizing{limit, x.compacted}); x.sizing != now {
-		x.pieces, x.sizing, x.stale = nil, now, false
+		x.pieces = nil
+		x.sizing = now
+		x.stale = false
 	}
 	if limit < 0 {
 		return x.start, nil
@@ -218,7 +225,8 @@ func (x *expiry) compactedBySize(ctx context.Context) (int64, error) {
 		return x.start, nil
 	}
 	if x.stale {
-		x.pieces, x.stale = nil, false
+		x.pieces = nil
+		x.stale = false
 		return x.compactedBySize(ctx)
 	}
 	x.stale = true
@@ -266,7 +274,8 @@ func joinOldest(pieces []piece, limit int64) []piece {
 // first piece's own size does not matter, so it may be unknown or partly deleted.
 func cut(start int64, pieces []piece, limit int64) (newStart int64, kept []piece) {
 	for rest := size(pieces); len(pieces) > 0 && rest-pieces[0].bytes >= limit; pieces = pieces[1:] {
-		start, rest = pieces[0].end, rest-pieces[0].bytes
+		start = pieces[0].end
+		rest -= pieces[0].bytes
 	}
 	return start, pieces
 }
@@ -304,7 +313,8 @@ func (x *expiry) read(ctx context.Context, from, to int64, visit func(kafkawire.
 			if !visit(b) {
 				return from, nil
 			}
-			from, raw = partlog.LastOffset(b)+1, rest
+			from = partlog.LastOffset(b) + 1
+			raw = rest
 		}
 	}
 	return from, nil

@@ -36,7 +36,8 @@ func (h *handBack) end(now time.Time, sumOfEnds func() int64) bool {
 func (e *Enforcer) HandBack(ctx context.Context) error {
 	now := time.Now()
 	e.handBack.mu.Lock()
-	e.handBack.since, e.handBack.offsets = now, e.sumOfEnds()
+	e.handBack.since = now
+	e.handBack.offsets = e.sumOfEnds()
 	e.handBack.mu.Unlock()
 	e.syncBrokerRetention(now)
 	if err := e.cfg.Topics.AwaitConfigured(ctx); err != nil {

@@ -64,11 +64,15 @@ func (l *leader) check(ctx context.Context, defaults map[string]string) {
 	l.needsClock.Store(false)
 	var logs []*partitionLog
 	now := l.e.now()
-	l.g.Read(func(s *fsm.Group) { logs, now.clockMs = limitedLogs(s, defaults), s.ClockMs })
+	l.g.Read(func(s *fsm.Group) {
+		logs = limitedLogs(s, defaults)
+		now.clockMs = s.ClockMs
+	})
 	before := l.readings
 	l.readings = make(map[fsm.TP]*readings, len(logs))
 	for _, p := range logs {
-		if l.readings[p.tp] = before[p.tp]; before[p.tp] == nil {
+		l.readings[p.tp] = before[p.tp]
+		if before[p.tp] == nil {
 			l.readings[p.tp] = new(readings)
 		}
 	}

@@ -154,7 +154,8 @@ func (c *comparison) peerRecord(ctx context.Context, offset int64) ([]byte, erro
 
 	w := &c.peer
 	if w.decoded == nil || w.decoded.BaseOffset() != b.BaseOffset() {
-		w.decoded, w.payloads = b, make(map[int64][]byte)
+		w.decoded = b
+		w.payloads = make(map[int64][]byte)
 		if !b.IsFiller() {
 			err = kafkawire.VisitRecords(b, partlog.MaxRecordBytes, func(r kafkawire.Record) bool {
 				w.payloads[b.BaseOffset()+int64(r.OffsetDelta)] = r.Payload
@@ -206,7 +207,9 @@ func (c *comparison) readPeer(ctx context.Context, offset int64) error {
 		if err != nil {
 			return err
 		}
-		c.peer.batches, c.peer.to, raw = append(c.peer.batches, b), partlog.LastOffset(b)+1, rest
+		c.peer.batches = append(c.peer.batches, b)
+		c.peer.to = partlog.LastOffset(b) + 1
+		raw = rest
 	}
 	return nil
 }

@@ -52,7 +52,9 @@ func (d *draft) append(batches []byte) error {
 // add turns a draft into an entry. earlier are the existing entries of the same partition and replica, which a failed rebuild may
 // have saved. The new entry replaces each one whose records it contains, so that no record is produced twice.
 func (s *Store) add(d *draft, e Entry, earlier []Entry) error {
-	e.Bytes, e.SHA256, e.Saved = d.bytes, hex.EncodeToString(d.hash.Sum(nil)), time.Now()
+	e.Bytes = d.bytes
+	e.SHA256 = hex.EncodeToString(d.hash.Sum(nil))
+	e.Saved = time.Now()
 	e.ID = fmt.Sprintf("%.200s-%d-%s", e.Topic, e.Partition, filepath.Base(d.dir)[len(tempPrefix):])
 
 	var replaced []Entry

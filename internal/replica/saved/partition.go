@@ -45,7 +45,8 @@ func (p *partitionSearch) dropDraft() {
 	}
 
 	p.search.store.drafted.Add(-p.drafted)
-	p.draft, p.drafted = nil, 0
+	p.draft = nil
+	p.drafted = 0
 }
 
 // findEnd sets the offsets to read.
@@ -66,7 +67,8 @@ func (p *partitionSearch) findEnd(ctx context.Context) error {
 	}
 
 	if from = max(start, min(from, end)); from > p.next {
-		p.next, p.last = from, nil
+		p.next = from
+		p.last = nil
 	}
 	p.end = end
 	return nil
@@ -103,7 +105,8 @@ func (p *partitionSearch) read(ctx context.Context, passed func(offsets int64)) 
 // nextBatches returns the next batches that the broker can read, or none at the end of the log. To find the end of a damaged part,
 // it doubles its step until a read succeeds, and then bisects the last step.
 func (p *partitionSearch) nextBatches(ctx context.Context, end int64) (batches []kafkawire.Batch, err error) {
-	bad, good := p.next-1, end
+	bad := p.next - 1
+	good := end
 	for step := int64(1); bad+1 < good; step = min(2*step, end) {
 		at := bad + min(step, (good-bad)/2)
 		got, err := p.batchesAt(ctx, at, end)
@@ -114,7 +117,8 @@ func (p *partitionSearch) nextBatches(ctx context.Context, end int64) (batches [
 		if len(got) == 0 {
 			bad = at
 		} else {
-			good, batches = at, got
+			good = at
+			batches = got
 		}
 	}
 
@@ -153,7 +157,8 @@ func (p *partitionSearch) batchesAt(ctx context.Context, offset, end int64) (bat
 			p.unreadable = true
 			break
 		}
-		batches, raw = append(batches, b), rest
+		batches = append(batches, b)
+		raw = rest
 	}
 	return batches, nil
 }

@@ -179,7 +179,8 @@ func (p *producer) sendBatch(ctx context.Context) error {
 }
 
 func (p *producer) nextAttempt() *Attempt {
-	a, bytes := p.next, 0
+	a := p.next
+	bytes := 0
 	a.Sequence = int32(p.sent & math.MaxInt32)
 	for _, r := range p.queue {
 		bytes += len(r.Payload)

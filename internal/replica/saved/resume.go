@@ -20,7 +20,8 @@ func (u *Unfinished) Keep(s *Search) {
 	}
 
 	u.Close()
-	u.search, s.interrupted = s, true
+	u.search = s
+	s.interrupted = true
 }
 
 // Take removes and returns the search, or nil if there is none.
@@ -56,6 +57,7 @@ func (p *partitionSearch) stillValid(ctx context.Context) (bool, error) {
 // clone returns a copy to go back to if a read fails halfway.
 func (p *partitionSearch) clone() partitionSearch {
 	c := *p
-	c.recent, c.open = slices.Clone(p.recent), maps.Clone(p.open)
+	c.recent = slices.Clone(p.recent)
+	c.open = maps.Clone(p.open)
 	return c
 }

@@ -121,7 +121,11 @@ func decodeEntry(raw []byte) (e Entry, err error) {
 	if err := json.Unmarshal(raw, &e); err != nil {
 		return Entry{}, err
 	}
-	if e.Topic == "" || e.Partition < 0 || e.Bytes < 0 || e.Produced < 0 || e.Produced > e.Records || e.InDoubt != nil && e.InDoubt.Count < 1 {
+
+	namesPartition := e.Topic != "" && e.Partition >= 0
+	validCounts := e.Bytes >= 0 && e.Produced >= 0 && e.Produced <= e.Records
+	validAttempt := e.InDoubt == nil || e.InDoubt.Count > 0
+	if !namesPartition || !validCounts || !validAttempt {
 		return Entry{}, errors.New("its values contradict each other")
 	}
 	return e, nil

@@ -12,8 +12,9 @@ const (
 	clientSteps = 6
 	// The baseline latency comes from the newest usualSteps steps in which no copy or restore ran above the minimum rate. At least
 	// leastSteps of them must have had responses.
-	usualSteps, leastSteps = 60, 4
-	recentSteps            = 20
+	usualSteps  = 60
+	leastSteps  = 4
+	recentSteps = 20
 	// Clients do not notice a smaller rise in latency.
 	leastRise = 2 * time.Millisecond
 	// With fewer responses in a step, only the p99 is judged.
@@ -50,10 +51,13 @@ func (l *latency) observe(waited time.Duration, responses int, cost int64) {
 func (l *latency) judge(calm, waiting bool) Report {
 	w := l.take()
 	r := Report{Written: l.written.Swap(0) * int64(time.Second/step)}
-	if l.clients = max(l.clients-1, 0); w.responses > 0 {
-		l.clients, r.Slow = clientSteps, l.isSlow(w)
+	l.clients = max(l.clients-1, 0)
+	if w.responses > 0 {
+		l.clients = clientSteps
+		r.Slow = l.isSlow(w)
 	} else if waiting { // no response at all is the longest wait
-		l.clients, r.Slow = clientSteps, true
+		l.clients = clientSteps
+		r.Slow = true
 	}
 	if calm { // also without responses, so that an earlier load is forgotten
 		l.usual = append(l.usual[max(0, len(l.usual)+1-usualSteps):], w)
@@ -69,7 +73,8 @@ func (l *latency) isSlow(w waits) bool {
 	var p50s, p99s []time.Duration
 	for _, u := range l.usual {
 		if u.responses > 0 {
-			p50s, p99s = append(p50s, u.p50), append(p99s, u.p99)
+			p50s = append(p50s, u.p50)
+			p99s = append(p99s, u.p99)
 		}
 	}
 	n := len(p99s)
@@ -79,7 +84,8 @@ func (l *latency) isSlow(w waits) bool {
 	recent := slices.Sorted(slices.Values(p50s[max(0, n-recentSteps):]))
 	slices.Sort(p50s)
 	slices.Sort(p99s)
-	p50, p99 := p50s[n/4], p99s[n/2]
+	p50 := p50s[n/4]
+	p99 := p99s[n/2]
 	return w.p99 > max(2*p99, p99+leastRise, p99s[(n-1)*9/10]) ||
 		w.responses >= leastResponses && w.p50 > max(p50*3/2, p50+leastRise, recent[(len(recent)-1)*4/5])
 }
@@ -98,6 +104,7 @@ func (l *latency) take() (w waits) {
 		}
 		return time.Duration(math.Exp2(float64(i+1)/bucketsPerDoubling) * float64(time.Microsecond))
 	}
-	w.p50, w.p99 = longest(w.responses/2), longest(w.responses/100)
+	w.p50 = longest(w.responses / 2)
+	w.p99 = longest(w.responses / 100)
 	return w
 }

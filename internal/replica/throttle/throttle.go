@@ -27,7 +27,8 @@ const (
 	openRate = 1 << 36
 
 	// With these the rate stays level if one step in four is slow.
-	up, down = 1.125, 0.7
+	up   = 1.125
+	down = 0.7
 )
 
 // Report is what a node announces.
@@ -67,7 +68,8 @@ type Throttle struct {
 func New() *Throttle {
 	t := new(Throttle)
 	t.rate.Store(SharedRate)
-	t.Reads, t.Writes = newGate(&t.rate), newGate(&t.rate)
+	t.Reads = newGate(&t.rate)
+	t.Writes = newGate(&t.rate)
 	return t
 }
 
@@ -101,7 +103,8 @@ func (t *Throttle) step(others []*Report, waiting bool) {
 
 	read, readsHeld := t.Reads.passed()
 	written, writesHeld := t.Writes.passed()
-	used, least := max(read, written)*int64(time.Second/step), leastRate(others)+all.Written
+	used := max(read, written) * int64(time.Second/step)
+	least := leastRate(others) + all.Written
 	own.Holds = readsHeld || writesHeld
 	rate := int64(0)
 	if all.Clients {
@@ -130,7 +133,9 @@ func leastRate(others []*Report) int64 {
 const maxWritten = 1 << 40
 
 func (r *Report) add(o *Report) {
-	r.Clients, r.Slow, r.Healing = r.Clients || o.Clients, r.Slow || o.Slow, r.Healing || o.Healing
+	r.Clients = r.Clients || o.Clients
+	r.Slow = r.Slow || o.Slow
+	r.Healing = r.Healing || o.Healing
 	r.Written += min(max(o.Written, 0), maxWritten)
 }
 

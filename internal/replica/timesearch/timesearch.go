@@ -84,7 +84,8 @@ func (l Log) First(ctx context.Context, b Broker, ms int64) (Found, error) {
 				return Found{}, fmt.Errorf("search %s/%d by time: %w", l.Topic, l.Partition, err)
 			}
 		}
-		if from = max(from, span.End); s.found.Offset >= 0 {
+		from = max(from, span.End)
+		if s.found.Offset >= 0 {
 			break
 		}
 	}
@@ -122,7 +123,8 @@ func (s *search) read(ctx context.Context, from, to, budget int64) error {
 			if err != nil || s.found.Offset >= 0 {
 				return err
 			}
-			from, raw = partlog.LastOffset(b)+1, rest
+			from = partlog.LastOffset(b) + 1
+			raw = rest
 			s.next = from
 		}
 	}
@@ -135,7 +137,8 @@ func holdsRecords(b kafkawire.Batch) bool { return !b.IsFiller() && !b.IsControl
 func (s *search) lookInto(b kafkawire.Batch, from, to int64) error {
 	return kafkawire.VisitRecords(b, partlog.MaxRecordBytes, func(r kafkawire.Record) bool {
 		if offset := b.BaseOffset() + int64(r.OffsetDelta); offset >= from && offset < to && r.TimestampMs >= s.ms {
-			s.found.Offset, s.found.TimestampMs = offset, r.TimestampMs
+			s.found.Offset = offset
+			s.found.TimestampMs = r.TimestampMs
 		}
 		return s.found.Offset < 0
 	})

@@ -17,7 +17,8 @@ type future struct {
 }
 
 func (f *future) finish(resp raft.AppendEntriesResponse, err error) {
-	*f.resp, f.err = resp, err
+	*f.resp = resp
+	f.err = err
 	close(f.done)
 }
 

@@ -112,7 +112,8 @@ func (p *Pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appe
 func (p *Pipeline) accept(f *future) {
 	req := f.req
 	if p.next.Term == 0 {
-		p.next, p.reported = *req, req.PrevLogEntry
+		p.next = *req
+		p.reported = req.PrevLogEntry
 		p.next.Entries = nil
 	}
 	// Raft repeats the commit index after each raft.commit_timeout, also if the follower has it.
@@ -122,7 +123,8 @@ func (p *Pipeline) accept(f *future) {
 		return
 	}
 	if len(req.Entries) == 0 || p.response.stored >= lastIndex(req) && f.start.Sub(p.response.at) > freshFor {
-		f.after, p.due = p.taken, true
+		f.after = p.taken
+		p.due = true
 		watch.Signal(p.wake)
 	}
 	p.waiting = append(p.waiting, f)
@@ -136,7 +138,8 @@ func (p *Pipeline) queue(entries []*raft.Log, commit uint64) {
 	had := len(p.next.Entries)
 	for _, e := range entries {
 		if e.Index == lastIndex(&p.next)+1 {
-			p.next.Entries, p.queuedBytes = append(p.next.Entries, e), p.queuedBytes+len(e.Data)
+			p.next.Entries = append(p.next.Entries, e)
+			p.queuedBytes += len(e.Data)
 		}
 	}
 	if len(p.next.Entries) > had {
@@ -146,9 +149,11 @@ func (p *Pipeline) queue(entries []*raft.Log, commit uint64) {
 
 // backlogFull reports whether Raft's pending requests, except the newest, are so large that it must wait.
 func (p *Pipeline) backlogFull() bool {
-	entries, bytes := 0, 0
+	entries := 0
+	bytes := 0
 	for _, f := range p.waiting[:max(len(p.waiting)-1, 0)] {
-		entries, bytes = entries+len(f.req.Entries), bytes+f.bytes()
+		entries += len(f.req.Entries)
+		bytes += f.bytes()
 	}
 	return entries > p.leader.cfg.MaxEntries || bytes >= 4*fullBytes
 }
@@ -160,7 +165,8 @@ func (p *Pipeline) report() {
 		if p.response.number == 0 || p.response.Success && (p.response.stored < lastIndex(f.req) || p.response.number <= f.after) {
 			return
 		}
-		p.waiting[0], p.waiting = nil, p.waiting[1:]
+		p.waiting[0] = nil
+		p.waiting = p.waiting[1:]
 		p.reported = lastIndex(f.req)
 		f.finish(p.response.AppendEntriesResponse, nil)
 		watch.Signal(p.room)
@@ -212,7 +218,8 @@ func (p *Pipeline) take() (r request, ok bool) {
 		p.queuedBytes -= len(e.Data)
 	}
 	p.due = p.due && len(p.next.Entries) > 0
-	p.taken, p.sentCommit = p.taken+1, min(req.LeaderCommitIndex, lastIndex(&req))
+	p.taken++
+	p.sentCommit = min(req.LeaderCommitIndex, lastIndex(&req))
 	return request{&req, p.taken, time.Now()}, true
 }
 

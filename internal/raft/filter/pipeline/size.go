@@ -42,7 +42,8 @@ func (l *Leader) fill(node int32, req *raft.AppendEntriesRequest) {
 		return
 	}
 
-	entries, room := req.Entries, min(l.cfg.FillBytes, l.fillFor(node))
+	entries := req.Entries
+	room := min(l.cfg.FillBytes, l.fillFor(node))
 	for _, e := range entries {
 		room -= sizeOf(e)
 	}
@@ -70,7 +71,8 @@ func (l *Leader) adaptFill(node int32, took time.Duration, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	switch size := cmp.Or(l.fills[node], MaxBytes); {
+	size := cmp.Or(l.fills[node], MaxBytes)
+	switch {
 	case err != nil && took >= slowRequest:
 		l.fills[node] = max(size/4, minFillBytes)
 	case err == nil && took < quickRequest:
@@ -95,7 +97,8 @@ func (l *Leader) Replicate(node int32, req *raft.AppendEntriesRequest, resp *raf
 	}
 
 	for rest := *req; len(rest.Entries) > 0; {
-		part, began := l.cut(&rest, commit), time.Now()
+		part := l.cut(&rest, commit)
+		began := time.Now()
 		err := call(&part)
 		if continues {
 			l.adaptFill(node, time.Since(began), err)
@@ -111,7 +114,8 @@ func (l *Leader) Replicate(node int32, req *raft.AppendEntriesRequest, resp *raf
 func (l *Leader) swapAccepted(node int32, end logEnd) (before logEnd) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	before, l.accepted[node] = l.accepted[node], end
+	before = l.accepted[node]
+	l.accepted[node] = end
 	return before
 }
 
@@ -121,10 +125,13 @@ func (l *Leader) commitAhead() uint64 { return 3 * uint64(l.cfg.MaxEntries) }
 
 // cut takes one request from the front of rest. Its commit index is at most commit.
 func (l *Leader) cut(rest *raft.AppendEntriesRequest, commit uint64) raft.AppendEntriesRequest {
-	req, n := *rest, l.fitting(rest.Entries)
-	req.Entries, rest.Entries = req.Entries[:n], req.Entries[n:]
+	req := *rest
+	n := l.fitting(rest.Entries)
+	req.Entries = rest.Entries[:n]
+	rest.Entries = rest.Entries[n:]
 	if n > 0 {
-		rest.PrevLogEntry, rest.PrevLogTerm = req.Entries[n-1].Index, req.Entries[n-1].Term
+		rest.PrevLogEntry = req.Entries[n-1].Index
+		rest.PrevLogTerm = req.Entries[n-1].Term
 	}
 	req.LeaderCommitIndex = min(req.LeaderCommitIndex, commit)
 	return req

@@ -118,7 +118,8 @@ func (s *Store) Set(key, value []byte) error {
 	}
 
 	s.mu.Lock()
-	term, last := s.voteTerm, s.last
+	term := s.voteTerm
+	last := s.last
 	s.mu.Unlock()
 
 	if last.term == term && last.candidate == string(value) {

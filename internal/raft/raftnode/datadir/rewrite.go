@@ -86,7 +86,8 @@ func (w *Watch) checkRoom(paths []string) error {
 		if err != nil {
 			return err
 		}
-		if size := min(info.Size(), info.Sys().(*syscall.Stat_t).Blocks*statBlock); f.copy.isAt(path) {
+		size := min(info.Size(), info.Sys().(*syscall.Stat_t).Blocks*statBlock)
+		if f.copy.isAt(path) {
 			largestReplaced = max(largestReplaced, size) // each new copy frees the one that it replaces
 		} else {
 			added += size
@@ -143,7 +144,8 @@ func (w *Watch) writeCopy(path string) error {
 		return err
 	}
 
-	f, tmp := w.files[path], path+".tmp"
+	f := w.files[path]
+	tmp := path + ".tmp"
 	written := &writtenCopy{lateWrites: w.lateWrites.Load()}
 	if err := written.fill(tmp, f); err != nil {
 		_ = os.Remove(tmp) // to free its space; the next attempt would truncate it
@@ -184,7 +186,8 @@ const copyBlock = 64 << 10
 // copySparse fills an empty file, and writes no blocks of zeros. A segment that was sealed by age is mostly a hole, so full copies
 // could need many times the space of the originals.
 func copySparse(to *os.File, from io.ReaderAt) error {
-	block, zeros := make([]byte, copyBlock), make([]byte, copyBlock)
+	block := make([]byte, copyBlock)
+	zeros := make([]byte, copyBlock)
 	for at := int64(0); ; at += copyBlock {
 		n, readErr := from.ReadAt(block, at)
 		if readErr != nil && !errors.Is(readErr, io.EOF) {

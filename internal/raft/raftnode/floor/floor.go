@@ -87,7 +87,10 @@ type indexed struct {
 // Open reads what was saved. Call it first. inFlight is how many entries a follower may have stored
 // before its leader learns of it.
 func (k *Keeper) Open(store Store, witness bool, inFlight uint64) error {
-	k.store, k.witness, k.inFlight, k.due = store, witness, inFlight, make(chan struct{}, 1)
+	k.store = store
+	k.witness = witness
+	k.inFlight = inFlight
+	k.due = make(chan struct{}, 1)
 	var f Floor
 	b := new(base)
 	for key, to := range map[string]any{checkpointsKey: &f.Checkpoints, baseKey: b} {
@@ -138,7 +141,8 @@ func (k *Keeper) Note(news Update) bool {
 	}
 	next := Floor{Checkpoints: make(map[int32]uint64, len(awaited))}
 	for _, id := range awaited {
-		next.Checkpoints[id], next.Limit = max(old.Checkpoints[id], news.Checkpoints[id]), news.Limit
+		next.Checkpoints[id] = max(old.Checkpoints[id], news.Checkpoints[id])
+		next.Limit = news.Limit
 	}
 	if next.Limit == old.Limit && maps.Equal(next.Checkpoints, old.Checkpoints) {
 		return false

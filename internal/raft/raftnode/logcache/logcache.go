@@ -60,7 +60,8 @@ func (c *Log) StoreLogs(logs []*raft.Log) error {
 	defer c.mu.Unlock()
 	for _, l := range logs {
 		if n := len(c.logs); n > 0 && c.logs[n-1].Index+1 != l.Index {
-			c.logs, c.bytes = nil, 0
+			c.logs = nil
+			c.bytes = 0
 		}
 		// Raft's pointer would keep more alive: the leader's future with its results, or all entries of a follower's request.
 		entry := *l
@@ -93,7 +94,8 @@ func (c *Log) dropOldest() {
 func (c *Log) DeleteRange(from, to uint64) error {
 	c.mu.Lock()
 	if n := len(c.logs); n == 0 || from > c.logs[0].Index || to >= c.logs[n-1].Index {
-		c.logs, c.bytes = nil, 0
+		c.logs = nil
+		c.bytes = 0
 	}
 	for len(c.logs) > 0 && c.logs[0].Index <= to {
 		c.dropOldest()

@@ -88,7 +88,8 @@ func (l *Log) note(end uint64) error {
 	if _, err := l.file.WriteAt(raw[:], 0); err != nil {
 		return fmt.Errorf("record the end of the raft log: %w", err)
 	}
-	l.end, l.raw = end, raw
+	l.end = end
+	l.raw = raw
 	return nil
 }
 

@@ -124,8 +124,10 @@ func (s *Sizes) DeleteUpTo(index uint64) {
 		if b := &s.blocks[k]; b.first <= index {
 			gone := index + 1 - b.first
 			part := b.bytes * int64(gone) / int64(b.n)
-			b.first, b.n = b.first+gone, b.n-gone
-			b.before, b.bytes = b.before+part, b.bytes-part
+			b.first += gone
+			b.n -= gone
+			b.before += part
+			b.bytes -= part
 		}
 	}
 	s.blocks = slices.Delete(s.blocks, 0, k)

@@ -91,7 +91,8 @@ func runningPeers(cfg transport.Config) (running, withMajority []int32, err erro
 
 // askPeers returns the responses, by node.
 func askPeers(cfg transport.Config) map[int32]response {
-	self, peers := cfg.Self, cfg.Peers
+	self := cfg.Self
+	peers := cfg.Peers
 	cfg.Self.Recovery = 0 // an older build would stop on seeing a higher number
 	cfg.Peers = maps.Clone(peers)
 	cfg.Peers[ownAddress] = peers[self.NodeID]

@@ -84,7 +84,8 @@ func parseSnapshotHeader(b []byte) (Header, []byte, error) {
 	if b[4] != snapshotVersion {
 		return h, nil, fmt.Errorf("version %d: %w", b[4], errSnapshotVersion)
 	}
-	h.Index, h.CheckpointIndex = binary.BigEndian.Uint64(b[5:]), binary.BigEndian.Uint64(b[13:])
+	h.Index = binary.BigEndian.Uint64(b[5:])
+	h.CheckpointIndex = binary.BigEndian.Uint64(b[13:])
 	n := int(b[21])
 	if len(b) < snapshotFixed+n {
 		return h, nil, fmt.Errorf("short header: %w", ErrDamaged)
@@ -109,7 +110,8 @@ func decodeSnapshot(b []byte) (*Snapshot, error) {
 			return nil, fmt.Errorf("short state: %w", ErrDamaged)
 		}
 		n := binary.BigEndian.Uint64(rest)
-		*part, rest = rest[8:8+n:8+n], rest[8+n:]
+		*part = rest[8 : 8+n : 8+n]
+		rest = rest[8+n:]
 	}
 	if len(rest) != 0 || s.CheckpointIndex > s.Index {
 		return nil, fmt.Errorf("contents: %w", ErrDamaged)

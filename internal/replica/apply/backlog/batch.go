@@ -84,8 +84,10 @@ func (it *Item) IsFenced(since time.Time) bool {
 // Fences reports whether the broker's sequence check accepts next only after this batch. Sequence numbers count per producer id
 // and epoch, and a producer's first batch may have any sequence number. A marker has no sequence number.
 func (it *Item) Fences(next *Item, since time.Time) bool {
-	return it.Kind != partlog.Marker && next.Kind != partlog.Marker &&
-		it.Producer == next.Producer && it.Epoch == next.Epoch && it.IsFenced(since)
+	if it.Kind == partlog.Marker || next.Kind == partlog.Marker {
+		return false
+	}
+	return it.Producer == next.Producer && it.Epoch == next.Epoch && it.IsFenced(since)
 }
 
 // Step is broker.Append.Step. It sorts by transaction, and a transaction's batches before its markers.

@@ -73,6 +73,8 @@ func (p *keyedParts) close() error {
 		return err
 	}
 	p.parts = append(p.parts, p.it.Part(part))
-	p.from, p.count, p.records = p.from+p.count, 0, nil
+	p.from += p.count
+	p.count = 0
+	p.records = nil
 	return nil
 }

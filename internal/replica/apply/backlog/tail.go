@@ -62,7 +62,8 @@ func (t *Tail) count(bytes int64) {
 func (t *Tail) dropOldest() {
 	t.count(-t.batches[0].memory())
 	t.batches[0] = tailBatch{}
-	if t.batches = t.batches[1:]; len(t.batches) == 0 {
+	t.batches = t.batches[1:]
+	if len(t.batches) == 0 {
 		t.batches = nil
 	}
 }

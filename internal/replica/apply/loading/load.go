@@ -124,7 +124,8 @@ func (l *Load) awaitCopies() error {
 // allCopied reports whether each partition is complete, or has held up the others for too long.
 func (l *Load) allCopied(total int32) bool {
 	var absent []int32
-	stalled, complete := false, false
+	stalled := false
+	complete := false
 
 	l.mu.Lock()
 	// A peer that has just supplied one partition will supply the others when they next ask.

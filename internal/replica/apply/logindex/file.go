@@ -57,7 +57,8 @@ func (x *Index) Spill() error {
 		return err
 	}
 	x.files = append(x.files, f)
-	x.inMemory, x.failedAt = 0, 0
+	x.inMemory = 0
+	x.failedAt = 0
 
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -67,7 +67,8 @@ func (x *Index) Reset(start uint64) {
 	clear(x.partitions)
 	x.mu.Unlock()
 
-	x.inMemory, x.failedAt = 0, 0
+	x.inMemory = 0
+	x.failedAt = 0
 	x.closeFiles(len(x.files))
 }
 
@@ -86,7 +87,8 @@ func (x *Index) Add(entry []byte, a fsm.Applied) {
 		ref := newRef(entry, it, a.Results[it.Command.Nth].Parts)
 		b := x.blockFor(it.TP, it.Command.Index)
 		before := len(b.data)
-		b.data, b.last = ref.appendTo(b.data), it.Command.Index
+		b.data = ref.appendTo(b.data)
+		b.last = it.Command.Index
 		x.inMemory += len(b.data) - before
 	}
 }

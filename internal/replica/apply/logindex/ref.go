@@ -108,15 +108,22 @@ func readRef(in *codec.Reader) (r Ref) {
 	number := func(what string) int64 { return int64(in.Number(what, math.MaxUint64)) }
 
 	r.Command = fsm.LogPosition{Index: uint64(number("entry")), Nth: int(in.Int31("command"))}
-	r.at, r.Length = int(in.Int31("position")), int(in.Int31("length"))
-	r.Kind, r.Outcome = partlog.Kind(in.Number("kind", uint64(partlog.Kinds-1))), partlog.ReadOutcome(in)
-	r.Base, r.Count = number("offset"), int32(number("count"))
+	r.at = int(in.Int31("position"))
+	r.Length = int(in.Int31("length"))
+	r.Kind = partlog.Kind(in.Number("kind", uint64(partlog.Kinds-1)))
+	r.Outcome = partlog.ReadOutcome(in)
+	r.Base = number("offset")
+	r.Count = int32(number("count"))
 	r.StableAfter = r.End() - number("unstable offsets")
-	r.Producer, r.Epoch, r.Sequence = number("producer"), int16(number("epoch")), int32(number("sequence"))
+	r.Producer = number("producer")
+	r.Epoch = int16(number("epoch"))
+	r.Sequence = int32(number("sequence"))
 	r.NextBefore.Epoch = int16(number("applier's epoch"))
 	r.NextBefore.Sequence = int32(number("applier's sequence"))
 	r.NextBefore.Known = in.Flag("applier's sequence is known")
-	r.CRC, r.headSum, r.HashBefore = in.Uint32("checksum"), in.Uint32("header's checksum"), in.Uint64("hash")
+	r.CRC = in.Uint32("checksum")
+	r.headSum = in.Uint32("header's checksum")
+	r.HashBefore = in.Uint64("hash")
 
 	for range in.Each("parts", 1) {
 		r.parts = append(r.parts, fsm.PartResult{Verdict: fsm.Verdict(number("verdict"))})

@@ -91,7 +91,8 @@ func (r *Reader) advance() error {
 		next.close()
 		return fmt.Errorf("read %s: %w", next.seg.path(), err)
 	}
-	r.sc, r.rest = next, r.rest[1:]
+	r.sc = next
+	r.rest = r.rest[1:]
 	return nil
 }
 

@@ -79,7 +79,8 @@ func (s *Spool) Save(ctx context.Context, entries Entries, partitions []Partitio
 // continueAt returns a writer that continues a partition's spool at p.Start. It deletes the spooled batches beyond p.Start, or the
 // partition's whole spool if the spool does not lead to p.Start.
 func (s *Spool) continueAt(p Partition, state *fsm.Group) (*writer, error) {
-	at, had := endOf(p.Start), s.get(p.TP)
+	at := endOf(p.Start)
+	had := s.get(p.TP)
 	log, err := s.endingAt(p.TP, at)
 	if err != nil {
 		return nil, err
@@ -92,11 +93,14 @@ func (s *Spool) continueAt(p Partition, state *fsm.Group) (*writer, error) {
 
 	w := &writer{spool: s, truncations: p.Truncations}
 	if last := len(log) - 1; last >= 0 && log[last].size < segmentBytes && log[last].onDisk() {
-		w.earlier, w.seg, w.sizeBefore = log[:last], log[last], log[last].size
+		w.earlier = log[:last]
+		w.seg = log[last]
+		w.sizeBefore = log[last].size
 		return w, nil
 	}
 
-	w.earlier, w.seg = log, segment{dir: s.dir, tp: p.TP, from: at, to: at}
+	w.earlier = log
+	w.seg = segment{dir: s.dir, tp: p.TP, from: at, to: at}
 	w.buffer = appendFrame(nil, nil, encodeState(p.Start, state))
 	return w, nil
 }
@@ -125,7 +129,8 @@ func (w *writer) add(item *fsm.Item) (err error) {
 	if !w.added && w.seg.size == 0 { // listed while it is empty, so that the file is deleted if this Save fails
 		w.spool.set(item.TP, append(slices.Clone(w.earlier), w.seg))
 	}
-	w.seg.to, w.added = after(&it), true
+	w.seg.to = after(&it)
+	w.added = true
 	w.buffer, err = appendItem(w.buffer, &it)
 	return err
 }
@@ -141,7 +146,8 @@ func (w *writer) write(final bool) error {
 	}
 
 	n, err := file.WriteAt(w.buffer, w.seg.size)
-	w.seg.size, w.buffer = w.seg.size+int64(n), nil
+	w.seg.size += int64(n)
+	w.buffer = nil
 	if err == nil && final {
 		err = errors.Join(file.Truncate(w.seg.size), file.Sync())
 	}

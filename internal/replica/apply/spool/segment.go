@@ -82,9 +82,11 @@ func (seg segment) upTo(offset int64) (segment, error) {
 	defer sc.close()
 
 	_, err := sc.begin()
-	seg.to, seg.size = seg.from, 0
+	seg.to = seg.from
+	seg.size = 0
 	for err == nil {
-		seg.to, seg.size = sc.at, sc.read
+		seg.to = sc.at
+		seg.size = sc.read
 		if sc.at.offset >= offset {
 			return seg, nil
 		}
@@ -137,9 +139,11 @@ func decodeItem(payload []byte) (backlog.Item, error) {
 // encodeState encodes a partition as a Raft group with only that partition. p is nil for an empty log.
 func encodeState(p *fsm.Partition, of *fsm.Group) []byte {
 	g := fsm.NewGroup(fsm.CatalogGroup + 1)
-	g.ClockMs, g.ProtectsProducers = of.ClockMs, of.ProtectsProducers
+	g.ClockMs = of.ClockMs
+	g.ProtectsProducers = of.ProtectsProducers
 	if p != nil {
-		g.Partitions[p.TP], g.Topics[p.TP.Topic] = p, &fsm.Open{Topic: p.TP.Topic}
+		g.Partitions[p.TP] = p
+		g.Topics[p.TP.Topic] = &fsm.Open{Topic: p.TP.Topic}
 	}
 	return g.Encode()
 }
@@ -160,7 +164,8 @@ func (sc *scanner) begin() (state []byte, err error) {
 		return nil, err
 	}
 
-	sc.in, sc.at = bufio.NewReader(sc.file), sc.seg.from
+	sc.in = bufio.NewReader(sc.file)
+	sc.at = sc.seg.from
 	return sc.frame()
 }
 

@@ -57,7 +57,8 @@ func Ahead(ctx context.Context, b EndsBroker, groups []*fsm.Group) (string, erro
 			ahead, err := topicAhead(ctx, b, o, func(n int32) *fsm.Partition { return parts[fsm.TP{Topic: id, Partition: n}] })
 			mu.Lock()
 			defer mu.Unlock()
-			found, failed = append(found, ahead...), errors.Join(failed, err)
+			found = append(found, ahead...)
+			failed = errors.Join(failed, err)
 		})
 	}
 	wg.Wait()
@@ -132,7 +133,8 @@ func continuesLog(ctx context.Context, b EndsBroker, o *fsm.Open, p *fsm.Partiti
 	if own == nil || partlog.Of(own).ByCopyProducer() || p.LastBatch.Count == 0 || p.NextOffset <= o.AdoptedEnd(p.TP.Partition) {
 		return !o.Recreated && p.Epoch == 0, nil // there is nothing to compare, and no other explanation
 	}
-	want, got := p.LastBatch.Item(), partlog.Of(own)
+	want := p.LastBatch.Item()
+	got := partlog.Of(own)
 	if want.Kind == partlog.Marker {
 		return got.Kind == partlog.Marker && got.Writer() == want.Writer(), nil
 	}
@@ -191,8 +193,10 @@ func (k *knownTopics) isNewer(name string, partition int, b kafkawire.Batch) boo
 func topicsKnownTo(groups []*fsm.Group) knownTopics {
 	k := knownTopics{partitions: make(map[uint64]int), adopted: make(map[string]int), named: make(map[string]int)}
 	add := func(id uint64, name string, partitions int, adopted bool) {
-		k.newest, k.partitions[id] = max(k.newest, id), max(k.partitions[id], partitions)
-		if k.named[name] = max(k.named[name], partitions); adopted {
+		k.newest = max(k.newest, id)
+		k.partitions[id] = max(k.partitions[id], partitions)
+		k.named[name] = max(k.named[name], partitions)
+		if adopted {
 			k.adopted[name] = k.partitions[id]
 		}
 	}
@@ -201,7 +205,8 @@ func topicsKnownTo(groups []*fsm.Group) knownTopics {
 			add(id, o.Name, int(o.Total), o.Adopted != nil)
 		}
 		if g.Catalog != nil {
-			k.newest, k.catalog = max(k.newest, g.Catalog.NewestTopic()), g.Catalog
+			k.newest = max(k.newest, g.Catalog.NewestTopic())
+			k.catalog = g.Catalog
 			for id, t := range g.Catalog.Topics {
 				add(id, t.Name, len(t.Groups), t.Adopted != nil)
 			}

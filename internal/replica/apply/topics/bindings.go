@@ -59,7 +59,8 @@ func (b *Binding) uuids() [][16]byte { return append([][16]byte{b.UUID}, b.Forme
 
 // withFormer returns b with old's topic ids in Former.
 func (b Binding) withFormer(old Binding) Binding {
-	b.Former, b.Returns = old.Former, max(b.Returns, old.Returns)
+	b.Former = old.Former
+	b.Returns = max(b.Returns, old.Returns)
 	if old.UUID != b.UUID && old.Name != "" {
 		others := slices.DeleteFunc(slices.Clone(old.Former), func(uuid [16]byte) bool { return uuid == b.UUID })
 		if len(others) >= maxFormer {
@@ -108,7 +109,8 @@ func (k *Keeper) index(id uint64, b Binding) {
 	}
 	o := k.owner(b.Name, id)
 	if !b.Gone {
-		k.live[id], o.live = b, append(o.live, id)
+		k.live[id] = b
+		o.live = append(o.live, id)
 	}
 }
 

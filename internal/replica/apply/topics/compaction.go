@@ -107,7 +107,8 @@ func setsCleanupPolicy(config map[string]string) bool {
 func (k *Keeper) noteConfigSent(o *fsm.Open, config map[string]string) error {
 	old, bound := k.bound.Get(o.Topic)
 	b := old
-	b.HasCleanupPolicy, b.Revision = setsCleanupPolicy(config), o.Revision
+	b.HasCleanupPolicy = setsCleanupPolicy(config)
+	b.Revision = o.Revision
 	if !bound || b.HasCleanupPolicy == old.HasCleanupPolicy && b.Revision == old.Revision {
 		return nil
 	}
@@ -127,7 +128,8 @@ func (k *Keeper) Compacted(topic uint64) bool {
 func (k *Keeper) MayHaveFillers(topic uint64) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	m, o := k.compacted[topic], k.want[topic]
+	m := k.compacted[topic]
+	o := k.want[topic]
 	if m != nil && m.Load() {
 		return true
 	}

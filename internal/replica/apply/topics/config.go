@@ -48,7 +48,8 @@ func MergeOpens(old, o *fsm.Open) *fsm.Open {
 	merged.Total = max(old.Total, o.Total)
 	merged.HasGap = old.HasGap || o.HasGap
 	if old.Revision > o.Revision {
-		merged.Config, merged.Revision = old.Config, old.Revision
+		merged.Config = old.Config
+		merged.Revision = old.Revision
 	}
 	return &merged
 }
@@ -57,7 +58,9 @@ func MergeOpens(old, o *fsm.Open) *fsm.Open {
 // directly. The name is locked, and the topic is bound.
 func (k *Keeper) configure(ctx context.Context, want *fsm.Open) error {
 	k.mu.Lock()
-	s, number, handedBack := k.configs.seen[want.Topic], k.defaults.number, k.configs.handedBack[want.Topic]
+	s := k.configs.seen[want.Topic]
+	number := k.defaults.number
+	handedBack := k.configs.handedBack[want.Topic]
 	k.mu.Unlock()
 	if s.has(want.Revision, number) && (handedBack != nil || time.Since(s.at) < configCacheTTL) {
 		return nil
@@ -145,7 +148,8 @@ func (k *Keeper) configDone(id uint64, done bool) bool {
 	want := k.want[id]
 	b, bound := k.bound.Get(id)
 	later := k.defaults.awaited && k.defaults.number == 0 // SetDefaults will reconfigure the topic
-	if want == nil || !bound || b.Gone || done && (later || k.configs.seen[id].has(want.Revision, k.defaults.number)) {
+	needsNone := want == nil || !bound || b.Gone
+	if needsNone || done && (later || k.configs.seen[id].has(want.Revision, k.defaults.number)) {
 		delete(k.configs.sending, id)
 		k.configs.noteChange()
 		return true
@@ -202,7 +206,8 @@ func (k *Keeper) SetDefaults(own, all map[string]string) {
 	if k.defaults.number > 0 && maps.Equal(k.defaults.own, own) && maps.Equal(k.defaults.all, all) {
 		return
 	}
-	k.defaults.own, k.defaults.all = own, all
+	k.defaults.own = own
+	k.defaults.all = all
 	k.reconfigureAll()
 }
 
@@ -221,7 +226,8 @@ func (k *Keeper) configOf(o *fsm.Open) (config map[string]string, number uint64,
 	k.mu.Lock()
 	d := k.defaults
 	k.mu.Unlock()
-	if config = o.Config; d.awaited {
+	config = o.Config
+	if d.awaited {
 		config = d.complete(config)
 	}
 	if !d.brokerDeletes {

@@ -69,7 +69,8 @@ func (k *Keeper) HoldBound(ctx context.Context, id uint64, name string) (*Locked
 
 // Unbind deletes the topic on the broker, and forgets that its id was ever used.
 func (lk *Locked) Unbind(ctx context.Context) error {
-	k, id := lk.k, lk.Open.Topic
+	k := lk.k
+	id := lk.Open.Topic
 	if err := lk.deleteOnBroker(ctx); err != nil {
 		return err
 	}

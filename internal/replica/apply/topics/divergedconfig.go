@@ -72,7 +72,8 @@ func (k *Keeper) swapConfig(old, right *fsm.Open) bool {
 	}
 
 	restored := *old
-	restored.Config, restored.Revision = right.Config, right.Revision
+	restored.Config = right.Config
+	restored.Revision = right.Revision
 	k.want[old.Topic] = &restored
 	k.compactedMarkLocked(&restored)
 	return true

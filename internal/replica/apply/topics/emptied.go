@@ -55,7 +55,8 @@ func (k *Keeper) FreeEmptied(ctx context.Context, id uint64, ends int64, within 
 		return err
 	}
 
-	f, b := newAppendBlock(), h.binding
+	f := newAppendBlock()
+	b := h.binding
 	k.mu.Lock()
 	if due = k.freeing[id] == nil && idle(); due {
 		k.freeing[id] = f
@@ -64,12 +65,14 @@ func (k *Keeper) FreeEmptied(ctx context.Context, id uint64, ends int64, within 
 	if !due {
 		return nil
 	}
-	b.Freeing, b.BatchLimit = true, own[kafkaconfig.MaxMessageBytes]
+	b.Freeing = true
+	b.BatchLimit = own[kafkaconfig.MaxMessageBytes]
 	if err = k.bind(id, b); err == nil {
 		err = k.setRetentionBytes(ctx, b, "0", noBatchFits)
 	}
 	if err != nil {
-		within, ends = 0, b.Freed
+		within = 0
+		ends = b.Freed
 	}
 	k.wg.Go(func() {
 		select {
@@ -163,7 +166,8 @@ func (k *Keeper) resetRetentionBytes(id uint64, name string, freed int64) error 
 	if err != nil && !errors.Is(err, broker.ErrNoTopic) {
 		return err
 	}
-	if b.Freeing = false; own[kafkaconfig.RetentionBytes] == "0" { // otherwise a config change ended the wait early
+	b.Freeing = false
+	if own[kafkaconfig.RetentionBytes] == "0" { // otherwise a config change ended the wait early
 		b.Freed = freed
 	}
 	return k.bind(id, b)

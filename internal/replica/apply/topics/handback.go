@@ -73,7 +73,8 @@ func (k *Keeper) handBack(ctx context.Context, b OwnSettings, id uint64, idle fu
 		return true, err // a different topic has the name now
 	}
 	k.mu.Lock()
-	f, own := k.configs.handedBack[id], k.defaults.ownSettings(h.Open.Config)
+	f := k.configs.handedBack[id]
+	own := k.defaults.ownSettings(h.Open.Config)
 	again := f != nil
 	if !again && k.freeing[id] == nil && idle(id) {
 		f = newAppendBlock()

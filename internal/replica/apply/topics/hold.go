@@ -61,7 +61,8 @@ func (k *Keeper) lock(ctx context.Context, name string, id uint64) (*nameOwner, 
 }
 
 func (o *nameOwner) unlock() {
-	o.inherited, o.passedOn = o.passedOn, lookup{}
+	o.inherited = o.passedOn
+	o.passedOn = lookup{}
 	<-o.busy
 	o.users.Add(-1)
 }
@@ -94,8 +95,9 @@ func (k *Keeper) Hold(ctx context.Context, id uint64) (*Locked, error) {
 	h.binding, h.bound = k.bound.Get(id)
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	h.Open = k.want[id]
 	// A newer topic of that name exists only if this one was deleted in all Raft groups.
-	if h.Open = k.want[id]; h.Open == nil || h.binding.Gone || o.newest > id {
+	if h.Open == nil || h.binding.Gone || o.newest > id {
 		o.unlock()
 		return nil, ErrDeleted
 	}
@@ -111,7 +113,8 @@ func (lk *Locked) Release() {
 
 // MayDelete returns an error unless the broker's topic is empty or this node's replica (now or earlier).
 func (lk *Locked) MayDelete(ctx context.Context) error {
-	k, want := lk.k, lk.Open
+	k := lk.k
+	want := lk.Open
 	info, err := k.broker.Topic(ctx, want.Name)
 	switch {
 	case errors.Is(err, broker.ErrNoTopic):

@@ -22,7 +22,8 @@ const refuseTimeout = 5 * time.Second
 // RefuseWrites makes the broker refuse every batch for the topic, until Recreate or Release. A broker that cannot
 // change that config goes on accepting them.
 func (lk *Locked) RefuseWrites(ctx context.Context) error {
-	k, name := lk.k, lk.Open.Name
+	k := lk.k
+	name := lk.Open.Name
 	if err := k.revoke(ctx, lk.Open.Topic); err != nil {
 		return err
 	}

@@ -19,7 +19,8 @@ import (
 func withoutRetention(config map[string]string) map[string]string {
 	out := map[string]string{}
 	maps.Copy(out, config)
-	out[kafkaconfig.RetentionMs], out[kafkaconfig.RetentionBytes] = "-1", "-1"
+	out[kafkaconfig.RetentionMs] = "-1"
+	out[kafkaconfig.RetentionBytes] = "-1"
 	if broker.NamesCompact(config) {
 		out[kafkaconfig.CleanupPolicy] = "compact,delete"
 	}
@@ -70,7 +71,8 @@ func (k *Keeper) SettingsAwaited(id uint64) <-chan struct{} {
 		watch.Signal(f.needed)
 		return f.over
 	}
-	want, mark := k.want[id], k.compacted[id]
+	want := k.want[id]
+	mark := k.compacted[id]
 	if want == nil || mark == nil || !mark.Load() {
 		return nil
 	}

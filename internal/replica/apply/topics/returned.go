@@ -65,7 +65,8 @@ func (k *Keeper) formerNotes(id uint64, old, b Binding) []FormerNotes {
 
 // bindAgain binds an earlier replica of a topic. The name is locked, and no lane has a permit.
 func (k *Keeper) bindAgain(ctx context.Context, b Binding, want *fsm.Open, info broker.TopicInfo) error {
-	b.UUID, b.Freed = info.UUID, 0
+	b.UUID = info.UUID
+	b.Freed = 0
 	b.Returns++
 	if err := k.bind(want.Topic, b); err != nil {
 		return err

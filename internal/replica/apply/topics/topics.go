@@ -146,7 +146,10 @@ func (k *Keeper) Open(ctx context.Context, file *store.File) (err error) {
 func (k *Keeper) Wait() { k.wg.Wait() }
 
 // Pauses of retry.
-const minBackoff, maxBackoff = 20 * time.Millisecond, time.Second
+const (
+	minBackoff = 20 * time.Millisecond
+	maxBackoff = time.Second
+)
 
 // retry calls try until it succeeds, and logs each error. It reports false if ctx ends first.
 func (k *Keeper) retry(ctx context.Context, try func() error, message string, args ...any) bool {
@@ -190,7 +193,9 @@ func (k *Keeper) Ensure(ctx context.Context, tp fsm.TP) (*Permit, error) {
 		return nil, err
 	}
 	defer h.Release()
-	b, bound, want := h.binding, h.bound, h.Open
+	b := h.binding
+	bound := h.bound
+	want := h.Open
 	if b.Released {
 		return nil, errReleased
 	}
@@ -339,9 +344,11 @@ func (k *Keeper) handleUnbound(ctx context.Context, id uint64, want *fsm.Open) e
 // logReplaced logs the partition count and settings of a replaced empty topic, so that an operator can set them again.
 // One partition without settings is what a consumer's auto-creation leaves behind.
 func (k *Keeper) logReplaced(ctx context.Context, info broker.TopicInfo) {
-	level, args := hclog.Info, []any{"topic", info.Name, "partitions", info.Partitions}
+	level := hclog.Info
+	args := []any{"topic", info.Name, "partitions", info.Partitions}
 	own, err := k.broker.OwnTopicConfig(ctx, info.Name)
-	if args = append(args, "settings", own); err != nil {
+	args = append(args, "settings", own)
+	if err != nil {
 		args = append(args, "error", err)
 	}
 	if info.Partitions > 1 || len(own) > 0 || err != nil {
