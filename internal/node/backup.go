@@ -58,7 +58,7 @@ func (n *Node) newSafeguards() (s *safeguards, err error) {
 			BytesPerSecond: int64(cfg.Backup.BytesPerSecond), Reports: m.BackupReports, Logger: n.log.Named("backup")}, s.archive, s.live)
 	}
 	s.Restorer, err = restore.New(restore.Config{Self: self, DataDir: cfg.DataDir, Archive: s.archive, Target: s.restoreTarget, Adopter: n.parts.Adopter,
-		Segments: n.segments, Broker: n.broker, Access: restoredAccess{n.parts.Requests, n}, FreeSpace: s.freeSpace, HasFullReplica: m.HasCompleteReplica,
+		Segments: n.replicas.segments, Broker: n.broker, Access: restoredAccess{n.parts.Requests, n}, FreeSpace: s.freeSpace, HasFullReplica: m.HasCompleteReplica,
 		ReserveSpace: n.admitRestored, Gate: n.throttle.Writes, Logger: n.log.Named("restore")})
 	return s, err
 }

@@ -12,7 +12,7 @@ import (
 // With only one, the spool that a quarantine ends is the second copy of new records, so one is never enough.
 func (n *Node) rebuildPeers(ctx context.Context) (needed int, allowed bool) {
 	others := len(n.brokerNodes()) - 1
-	return max(quorum.Majority(others), 2), n.cfg.Recovery.Rebuild == configs.RebuildAuto && n.segments.Usable(ctx)
+	return max(quorum.Majority(others), 2), n.cfg.Recovery.Rebuild == configs.RebuildAuto && n.replicas.segments.Usable(ctx)
 }
 
 // hostedElsewhere implements apply.Config.Away.

@@ -54,7 +54,6 @@ type Node struct {
 	retention  *retention.Enforcer
 	safe       *safeguards
 	throttle   *throttle.Throttle
-	segments   *staging.Area
 	departures departures
 
 	background background
@@ -104,13 +103,13 @@ func newNode(c core) (Process, error) {
 		return nil, err
 	}
 
-	n.segments, err = staging.Open(context.Background(), staging.Config{Enabled: cfg.Recovery.WriteSegments, DataDir: cfg.DataDir,
+	n.replicas.segments, err = staging.Open(context.Background(), staging.Config{Enabled: cfg.Recovery.WriteSegments, DataDir: cfg.DataDir,
 		LogDirs: cfg.Broker.LogDirs, Broker: n.broker, Health: n.broker.health, Logger: log.Named("segments")})
 	if err != nil {
 		return nil, err
 	}
 	if err := n.build(); err != nil {
-		return nil, errors.Join(err, n.segments.Close())
+		return nil, errors.Join(err, n.replicas.segments.Close())
 	}
 	return n, nil
 }
@@ -361,7 +360,7 @@ func (n *Node) Close() error {
 	n.retention.Close()
 	n.parts.Close()
 	n.certs.Close()
-	errs = append(errs, n.departures.standalone.Close(), n.access.Close(), n.closeReplicas(), n.segments.Close(), n.raft.Close(), n.broker.Close())
+	errs = append(errs, n.departures.standalone.Close(), n.access.Close(), n.closeReplicas(), n.replicas.segments.Close(), n.raft.Close(), n.broker.Close())
 	n.broker.network.Close()
 	return errors.Join(errs...)
 }

@@ -15,6 +15,7 @@ import (
 	"lockstep/internal/replica/rebuild"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/replica/saved"
+	"lockstep/internal/segment/staging"
 	"lockstep/transport"
 )
 
@@ -26,6 +27,7 @@ type replicas struct {
 	scrubber  *repair.Scrubber
 	rebuilder *rebuild.Rebuilder
 	saved     *saved.Store
+	segments  *staging.Area
 
 	scrubbing sync.WaitGroup
 }
@@ -43,7 +45,7 @@ func (n *Node) buildReplicas() (err error) {
 
 	r.notes = new(notes.Tables)
 	r.topics = topics.New(topics.Config{Self: cfg.Node.ID, Broker: n.broker, AwaitDefaults: true, Notes: r.notes.OfReplicas,
-		Segments: n.segments, Logger: log})
+		Segments: n.replicas.segments, Logger: log})
 	n.applier = apply.New(n.applierConfig())
 	r.fetcher = repair.NewFetcher(n.applier.Context(), n.copyConfig(), log.Named("copy"))
 
@@ -61,7 +63,7 @@ func (n *Node) buildReplicas() (err error) {
 
 func (n *Node) applierConfig() apply.Config {
 	cfg := n.cfg
-	return apply.Config{Broker: n.broker, Topics: n.replicas.topics, Notes: n.replicas.notes, DataDir: cfg.DataDir, Segments: n.segments,
+	return apply.Config{Broker: n.broker, Topics: n.replicas.topics, Notes: n.replicas.notes, DataDir: cfg.DataDir, Segments: n.replicas.segments,
 		GroupBytes: cfg.ApplierBytes(), CopySession: n.broker.copySession, Refills: n.throttle.Writes, SpoolLimit: n.spoolLimit, Away: n.hostedElsewhere,
 		LogDirs: cfg.Broker.LogDirs, TrustAfter: cfg.Broker.TrustAfter, Transactions: n.broker.transactions.examination(),
 		OthersDurable:  func(group uint32, index uint64) bool { return n.parts.Monitor.OthersDurable(group, index) },

@@ -10,7 +10,7 @@ import (
 
 // segmentsReport says how this node writes new replicas.
 func (n *Node) segmentsReport() *monitor.SegmentsReport {
-	s := n.segments.Status()
+	s := n.replicas.segments.Status()
 	r := &monitor.SegmentsReport{Enabled: s.Enabled, Usable: s.Usable, Reason: s.Reason, Loads: s.Topics}
 	if r.Expected() {
 		return r

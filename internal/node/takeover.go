@@ -29,7 +29,7 @@ func (n *Node) connectParts(cfg parts.Config) {
 	cfg.Adopter.TakeOver, cfg.Adopter.HandBackSettings = n.takeOver(own, prescan), n.handBackSettings
 	cfg.Adopter.Tables = n.broker.Admin
 	cfg.Adopter.Defaults = keptNode{n}.Defaults
-	cfg.Adopter.NeedsLogDir = func() (int, int) { return n.replicas.topics.WithFillers(), n.segments.LoadedFolders() }
+	cfg.Adopter.NeedsLogDir = func() (int, int) { return n.replicas.topics.WithFillers(), n.replicas.segments.LoadedFolders() }
 	cfg.Adopter.Ignored = func(ctx context.Context, topic string) []string { return ignored.Lines(ctx, n.broker.Admin, topic) }
 	// The proxy is created after the monitor.
 	cfg.Monitor.Findings = append(cfg.Monitor.Findings, func() []finding.Finding { return n.proxy.LimitsReached() })

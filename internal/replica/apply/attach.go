@@ -101,7 +101,9 @@ func (conn *connection) readBroker(ctx context.Context) error {
 		return err
 	}
 	l.noteBrokerStart(start, true)
-	conn.start, conn.end, conn.moment = start, end, l.f.now()
+	conn.start = start
+	conn.end = end
+	conn.moment = l.f.now()
 	if end == start {
 		return nil
 	}

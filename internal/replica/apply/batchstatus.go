@@ -126,7 +126,7 @@ func (r batchReporter) addVote(b Batch, to int32, pauses bool) bool {
 // mayBeAcknowledged reports whether this node has promised a batch, or knows that another may have.
 func (r batchReporter) mayBeAcknowledged(b Batch) bool {
 	saved := r.refusal.saved // it is set whenever a refusal begins
-	return b.Offset < r.progress.promised || saved != nil && saved.Offset == b.Offset && saved.Details != nil && saved.Details.Certain
+	return b.Offset < r.progress.promised || saved.IsCertain() && saved.Offset == b.Offset
 }
 
 // ReleaseVote releases the truncation vote of a node that will not truncate. Once no vote is left, the lane continues.

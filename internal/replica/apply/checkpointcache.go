@@ -31,7 +31,8 @@ func (f *feeder) checkpoint() (*fsm.Group, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the checkpoint of group %d: %w", f.id, err)
 	}
-	f.cache.cached, f.cache.cachedVersion = g, n
+	f.cache.cached = g
+	f.cache.cachedVersion = n
 	f.cache.raiseCheckpointIndex(g.Index)
 	return g, nil
 }
@@ -135,7 +136,8 @@ func (f *feeder) loadCheckpoint() error {
 
 // continueFrom replaces the state machine, and returns the earlier one. f.mu is held.
 func (f *feeder) continueFrom(state *fsm.Group) (old *fsm.Group) {
-	old, f.machine = f.machine, state
+	old = f.machine
+	f.machine = state
 	f.setCursor(state.Index)
 	f.sources.Index.Reset(state.Index)
 	f.cache.raiseCheckpointIndex(state.Index)

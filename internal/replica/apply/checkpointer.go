@@ -98,7 +98,9 @@ func (c *checkpointer) restart(index uint64, spacing int64) {
 	c.pendingMu.Lock()
 	defer c.pendingMu.Unlock()
 	c.pending = []*pendingCheckpoint{{index: index}}
-	c.spacing, c.newBytes, c.durable = spacing, 0, 0
+	c.spacing = spacing
+	c.newBytes = 0
+	c.durable = 0
 }
 
 // markIncomplete resets the durable index to unknown, because the broker is missing batches below the checkpoint.
@@ -123,7 +125,8 @@ func (f *feeder) addPending() {
 	c := &pendingCheckpoint{index: f.machine.Index, state: f.machine.Encode()}
 	f.checkpoints.pendingMu.Lock()
 	f.checkpoints.pending = append(f.checkpoints.pending, c)
-	f.checkpoints.newBytes, f.checkpoints.newestSize = 0, int64(len(c.state))
+	f.checkpoints.newBytes = 0
+	f.checkpoints.newestSize = int64(len(c.state))
 	if len(f.checkpoints.pending) > f.checkpoints.pendingLimit() {
 		f.checkpoints.thin()
 		f.checkpoints.spacing = min(2*f.checkpoints.spacing, maxSpacing)
@@ -168,7 +171,10 @@ func (f *feeder) markApplied(now time.Time, flushes uint64) bool {
 			if c.state == nil && len(copies) > 0 && !f.spool.Frees(copies) {
 				continue // until the copies end, the current checkpoint is promoted only to free spool files
 			}
-			c.applied, c.invalidations, c.flushes, c.copies = now, invalidations, flushes, copies
+			c.applied = now
+			c.invalidations = invalidations
+			c.flushes = flushes
+			c.copies = copies
 		}
 		some = true
 	}
@@ -304,7 +310,8 @@ func (f *feeder) forceCheckpoint() {
 	}
 	level := hclog.Debug // repeats as long as the broker is down
 	if now := time.Now(); now.Sub(f.checkpoints.warnedAt) >= warnAgainAfter {
-		level, f.checkpoints.warnedAt = hclog.Warn, now
+		level = hclog.Warn
+		f.checkpoints.warnedAt = now
 	}
 	f.a.log.Log(level, "raft log limit reached: this broker will copy the missing records from the other brokers",
 		"group", f.id, "up-to-index", chosen.index, "broker-up", up)

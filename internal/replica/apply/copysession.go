@@ -41,9 +41,10 @@ func (conn *connection) inUse() Session {
 // route chooses the session for the next item. Order is only kept within a session, so it reports false while batches
 // are in flight on another. Transactional batches and markers stay on the main session, which orders them.
 func (conn *connection) route(ctx context.Context, it *backlog.Item, now time.Time) (ready bool, err error) {
-	p, c := conn.p, conn.copies
-	separate := it.Copied && (it.Kind == partlog.Records || it.Kind == partlog.Filler) &&
-		p.l.view().shown.state == StateCopying && conn.sess.Fences()
+	p := conn.p
+	c := conn.copies
+	plainCopy := it.Copied && (it.Kind == partlog.Records || it.Kind == partlog.Filler)
+	separate := plainCopy && p.l.view().shown.state == StateCopying && conn.sess.Fences()
 	small := max(it.Length, int(it.Count)) < smallCopy
 	choose := separate && (c == nil || c.small != small && now.Sub(c.chosen) > keepSession)
 	switch {
@@ -61,7 +62,8 @@ func (conn *connection) route(ctx context.Context, it *backlog.Item, now time.Ti
 // chooseSession connects, and then reads the log end offset: the broker may have restarted since the lane last read it,
 // and the main session may not have noticed yet.
 func (conn *connection) chooseSession(ctx context.Context, next int64, small bool) error {
-	l, n := conn.p.l, 0
+	l := conn.p.l
+	n := 0
 	if !small {
 		n = int((l.tp.Topic + uint64(l.tp.Partition)) % CopySessions)
 	}

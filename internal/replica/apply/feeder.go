@@ -208,8 +208,10 @@ func (f *feeder) setCursor(index uint64) {
 
 // unlock releases mu, then runs the callbacks, which may take any lock.
 func (f *feeder) unlock() {
-	due, closed := f.afterUnlock.callbacks, f.afterUnlock.closedPartitions
-	f.afterUnlock.callbacks, f.afterUnlock.closedPartitions = nil, nil
+	due := f.afterUnlock.callbacks
+	closed := f.afterUnlock.closedPartitions
+	f.afterUnlock.callbacks = nil
+	f.afterUnlock.closedPartitions = nil
 	for _, tp := range closed {
 		f.sources.Index.Remove(tp)
 	}

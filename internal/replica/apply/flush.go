@@ -94,7 +94,8 @@ func (fl *flusher) run(ctx context.Context) {
 		case err := <-fl.done:
 			fl.flushed(err)
 		case dirs := <-fl.searchDone:
-			fl.searching, fl.dirs = false, dirs
+			fl.searching = false
+			fl.dirs = dirs
 			if len(dirs) > 0 {
 				fl.a.log.Info("the broker's log directories are on this machine, and are flushed", "dirs", dirs)
 			}
@@ -123,7 +124,8 @@ func (fl *flusher) round(now time.Time) time.Duration {
 			}
 		}
 		over, limit := f.overLimit()
-		need, hurry = need || some, hurry || over
+		need = need || some
+		hurry = hurry || over
 		if over {
 			if f.checkpoints.needsPending(limit) {
 				watch.Signal(f.checkpoints.requested)
@@ -164,7 +166,8 @@ func (fl *flusher) trustsAge() bool { return len(fl.dirs) == 0 || fl.err != nil 
 
 // search starts a search for the broker's log directories.
 func (fl *flusher) search(now time.Time) {
-	fl.searching, fl.searchedAt = true, now
+	fl.searching = true
+	fl.searchedAt = now
 	fl.a.wg.Go(func() { fl.searchDone <- fl.a.findLogDirs(fl.a.ctx) })
 }
 
@@ -172,8 +175,11 @@ func (fl *flusher) search(now time.Time) {
 func (fl *flusher) flush(now time.Time) {
 	fl.count++
 	fl.refilled.Store(0)
-	fl.startedAt, fl.running = now, true
-	dirs, found, foreign := fl.dirs, !fl.searchedAt.IsZero(), errors.Is(fl.err, errForeignDirs)
+	fl.startedAt = now
+	fl.running = true
+	dirs := fl.dirs
+	found := !fl.searchedAt.IsZero()
+	foreign := errors.Is(fl.err, errForeignDirs)
 	go func() {
 		failpoint.Hit(failpoint.FlushBefore)
 		err := fl.sync(dirs)
@@ -194,7 +200,8 @@ func (fl *flusher) flush(now time.Time) {
 // began.
 func (fl *flusher) flushed(err error) {
 	again := fl.err != nil
-	fl.running, fl.err = false, err
+	fl.running = false
+	fl.err = err
 	fl.a.counts.flushes.Add(1)
 	fl.a.counts.unflushed.Store(err != nil)
 	if err == nil {
@@ -205,7 +212,8 @@ func (fl *flusher) flushed(err error) {
 	}
 	if !fl.searchedAt.IsZero() && !brokerdisk.IsWriteError(err) { // auto-detected, and moved since
 		fl.a.log.Info("the broker's log directories have moved", "error", err)
-		fl.dirs, fl.err = nil, nil
+		fl.dirs = nil
+		fl.err = nil
 		fl.a.counts.unflushed.Store(false)
 		return
 	}

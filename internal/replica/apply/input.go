@@ -46,7 +46,9 @@ func (l laneInput) push(it backlog.Item, entryBytes int) {
 // hasRoomFor applies the memory limits that the package comment describes. A serving lane can use its even share of the group's
 // limit, however much the other lanes hold. l.mu is held.
 func (l laneInput) hasRoomFor(it *backlog.Item) bool {
-	queued, all, limit := l.queue.Load.Bytes, l.f.load.Memory(), l.a.cfg.GroupBytes
+	queued := l.queue.Load.Bytes
+	all := l.f.load.Memory()
+	limit := l.a.cfg.GroupBytes
 	switch {
 	case queued > l.a.cfg.LaneBytes:
 		return false
@@ -90,9 +92,11 @@ func (l laneInput) truncate(c backlog.Truncation) (gone waiters, why *Truncation
 	l.requests.truncate(offset)
 	if l.refusal.current != nil && l.refusal.current.Offset >= offset {
 		if l.refusal.current.Offset == offset {
-			why.Code, why.Message = l.refusal.current.Code, l.refusal.current.Message
+			why.Code = l.refusal.current.Code
+			why.Message = l.refusal.current.Message
 		}
-		l.refusal.current, l.requests.restart = nil, true // the lane dropped what followed the refused batch
+		l.refusal.current = nil
+		l.requests.restart = true // the lane dropped what followed the refused batch
 	}
 	l.requests.interrupt(errReconnect)
 	return l.waiters.take(func(w *waiter) bool { return w.truncatedBy(c) }), why

@@ -17,7 +17,7 @@ func (l *lane) mustKeep() store.Kept {
 	s := l.view()
 	first := l.f.cache.checkpointIndex.Load() + 1
 	switch saved := s.refusal.saved; {
-	case saved != nil && saved.Details != nil && saved.Details.Certain:
+	case saved.IsCertain():
 		return store.Kept{Index: max(saved.Index, first), Offset: saved.Offset}
 	case s.progress.promised > s.progress.maxAcked:
 		return store.Kept{Index: max(s.progress.oldest, first), Offset: s.progress.maxAcked}

@@ -54,7 +54,8 @@ func (p *pipe) dropKeyless(i int) bool {
 	freed := it.Load()
 	for k := range parts {
 		n := parts[k].Load()
-		freed.Bytes, freed.Batches = freed.Bytes-n.Bytes, freed.Batches-n.Batches
+		freed.Bytes -= n.Bytes
+		freed.Batches -= n.Batches
 	}
 	p.pending = slices.Concat(p.pending[:i], parts, p.pending[i+1:])
 	p.advance(0, freed)

@@ -48,7 +48,8 @@ func (a *Applier) ReadLost(read func() fsm.LostRanges) {
 func (r Replicas) Gaps(tp fsm.TP) repair.Gaps {
 	a := r.a
 	h := repair.Gaps{Some: a.topics.Compacted(tp.Topic), Lost: a.lost.get().Of(tp)}
-	if h.Anywhere = h.Some && !a.topics.OnlyLost(tp.Topic); h.Anywhere {
+	h.Anywhere = h.Some && !a.topics.OnlyLost(tp.Topic)
+	if h.Anywhere {
 		h.Growing, _ = a.topics.CompactsNow(tp.Topic)
 	}
 	return h
@@ -56,7 +57,8 @@ func (r Replicas) Gaps(tp fsm.TP) repair.Gaps {
 
 func (r repairLane) Gaps() repair.Gaps {
 	h := r.l.a.Replicas().Gaps(r.l.tp)
-	h.AdoptedEnd, h.SourceGapsEnd = r.l.adopted.end, r.l.adopted.gapsEnd
+	h.AdoptedEnd = r.l.adopted.end
+	h.SourceGapsEnd = r.l.adopted.gapsEnd
 	return h
 }
 
@@ -70,7 +72,8 @@ type lostCheck struct {
 // checkLost quarantines the partition if the broker has a record in a lost range. This node's own Raft log may bring
 // such records later, so the check continues as the broker acknowledges batches.
 func (conn *connection) checkLost(ctx context.Context) error {
-	l, c := conn.p.l, &conn.lost
+	l := conn.p.l
+	c := &conn.lost
 	if all := l.a.lost.all.Load(); all != c.of {
 		*c = lostCheck{of: all, ranges: all.Of(l.tp)}
 	}

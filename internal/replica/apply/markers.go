@@ -81,7 +81,8 @@ func (p *pipe) sendMarker(conn *connection, it *backlog.Item) error {
 	}
 	m := &broker.Marker{Producer: it.Producer, Commit: it.Outcome == partlog.Commit}
 	m.ProducerEpoch, m.CoordinatorEpoch = it.Writer().MarkerEpochs(attempt)
-	p.markers.spent, p.markers.inFlight = true, true
+	p.markers.spent = true
+	p.markers.inFlight = true
 	p.submit(conn, broker.Append{Marker: m})
 	failpoint.Hit(failpoint.MarkerSent)
 	return nil
@@ -89,11 +90,15 @@ func (p *pipe) sendMarker(conn *connection, it *backlog.Item) error {
 
 // nextAttempt returns an attempt number that cannot be in flight. A number above 0 is persisted first.
 func (p *pipe) nextAttempt(it *backlog.Item) (int, error) {
-	l, m := p.l, &p.markers
+	l := p.l
+	m := &p.markers
 	if w := it.Writer(); w != m.newest.Writer {
-		m.newest, m.spent, m.fenced = notes.Attempt{Writer: w}, m.inDoubt(it), 0
+		m.spent = m.inDoubt(it) // before the newest attempt is replaced
+		m.newest = notes.Attempt{Writer: w}
+		m.fenced = 0
 		if stored, _ := l.a.notes.Attempts.Get(l.tp); stored.Writer == w {
-			m.newest, m.spent = stored, true
+			m.newest = stored
+			m.spent = true
 		}
 	}
 	if !m.spent {
@@ -109,7 +114,8 @@ func (p *pipe) nextAttempt(it *backlog.Item) (int, error) {
 		return 0, fmt.Errorf("store a marker's attempt (check the disk of data_dir): %w", err)
 	}
 	failpoint.Hit(failpoint.AttemptAfter)
-	m.newest, m.spent = next, false
+	m.newest = next
+	m.spent = false
 	return next.Attempt, nil
 }
 
@@ -129,8 +135,10 @@ func (p *pipe) handleMarkerResponse(r *broker.Result, conn *connection) error {
 		}
 		return fmt.Errorf("%w, so an earlier attempt may have been written: %w", err, errReconnect)
 	}
-	m.fenced, conn.endCheckAt = 0, time.Now().Add(endCheckAfter)
-	if wake := p.l.requests.wake; m.endCheck == nil {
+	m.fenced = 0
+	conn.endCheckAt = time.Now().Add(endCheckAfter)
+	wake := p.l.requests.wake
+	if m.endCheck == nil {
 		m.endCheck = time.AfterFunc(endCheckAfter, func() { watch.Signal(wake) })
 	} else {
 		m.endCheck.Reset(endCheckAfter)
@@ -141,7 +149,8 @@ func (p *pipe) handleMarkerResponse(r *broker.Result, conn *connection) error {
 
 // checkEnd compares the broker's log end with the newest marker's, if no batch has followed for a while.
 func (conn *connection) checkEnd(ctx context.Context) error {
-	p, l := conn.p, conn.p.l
+	p := conn.p
+	l := conn.p.l
 	if conn.endCheckAt.IsZero() || p.sent > 0 || time.Now().Before(conn.endCheckAt) {
 		return nil
 	}
@@ -161,7 +170,8 @@ func (conn *connection) checkEnd(ctx context.Context) error {
 // has checked it.
 func (p *pipe) renewAttempts() {
 	l := p.l
-	p.markers.fenced, p.wrongStable = 0, nil
+	p.markers.fenced = 0
+	p.wrongStable = nil
 	if stored, _ := l.a.notes.Attempts.Get(l.tp); stored.Attempt < partlog.MarkerAttempts-1 {
 		return
 	}

@@ -26,7 +26,8 @@ func (p *pipe) hasRequests() bool { return p.l.view().requests.due() }
 func (p *pipe) handleRequests() bool {
 	l := p.l
 	l.mu.Lock()
-	restart, due := l.requests.restart, l.requests.due()
+	restart := l.requests.restart
+	due := l.requests.due()
 	if from := l.requests.truncateFrom; from != nil {
 		n := len(p.pending)
 		for n > 0 && p.pending[n-1].Base >= *from {

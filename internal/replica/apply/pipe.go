@@ -46,7 +46,8 @@ type pipe struct {
 // send sends as many batches as may be in flight. If the broker must get the topic's settings first,
 // it returns a channel to wait on.
 func (p *pipe) send(ctx context.Context, conn *connection) (settings <-chan struct{}, err error) {
-	l, now := p.l, time.Now()
+	l := p.l
+	now := time.Now()
 	for p.sent < backlog.MaxInFlight {
 		if p.sent == len(p.pending) {
 			p.pending = append(p.pending, l.nextBatches()...)
@@ -100,7 +101,8 @@ func (p *pipe) submit(conn *connection, a broker.Append) {
 		conn.results = make(chan broker.Result, backlog.MaxInFlight)
 	}
 	results := conn.results
-	a.Topic, a.Partition = p.l.name, p.l.tp.Partition
+	a.Topic = p.l.name
+	a.Partition = p.l.tp.Partition
 	conn.inUse().Append(a, func(r broker.Result) { results <- r })
 }
 
@@ -109,7 +111,8 @@ func (p *pipe) submit(conn *connection, a broker.Append) {
 // checks no sequences, does not know the producer, or expires it because of old timestamps. So all batches in flight
 // have the producer id and epoch of the last acknowledged one, and a marker is sent alone.
 func (p *pipe) canPipeline(conn *connection, now time.Time) bool {
-	next, since := &p.pending[p.sent], p.l.a.fencedSince(now)
+	next := &p.pending[p.sent]
+	since := p.l.a.fencedSince(now)
 	return conn.success && conn.sess.Fences() && p.last.Fences(next, since) && p.pending[p.sent-1].Fences(next, since)
 }
 
@@ -118,7 +121,8 @@ func (p *pipe) handleResponse(r *broker.Result, conn *connection) error {
 	p.sent--
 	p.markers.note(r)
 	if r.Err != nil {
-		p.failures, p.noLateAppends = failureStreak{}, false
+		p.failures = failureStreak{}
+		p.noLateAppends = false
 		return fmt.Errorf("%w: append: %w", errConnectionLost, r.Err)
 	}
 	if p.pending[0].Kind == partlog.Marker {
@@ -161,8 +165,10 @@ func (p *pipe) handleResponse(r *broker.Result, conn *connection) error {
 
 // appended notes that the broker took the first pending item.
 func (p *pipe) appended(conn *connection) {
-	p.sequenceRefusals, p.failures = 0, failureStreak{}
-	conn.success, p.markers.pastStart = true, true
+	p.sequenceRefusals = 0
+	p.failures = failureStreak{}
+	conn.success = true
+	p.markers.pastStart = true
 	p.last = p.pending[0].WithoutBytes()
 	p.written.count(&p.pending[0].Item)
 	p.drop(p.last.End())
@@ -186,7 +192,8 @@ func (p *pipe) drain(conn *connection) {
 			if len(conn.results) > 0 {
 				p.markers.note(new(<-conn.results)) // an unsent marker can reuse its attempt number
 			}
-			p.sent, p.noLateAppends = 0, false
+			p.sent = 0
+			p.noLateAppends = false
 			return
 		case <-p.l.a.ctx.Done():
 			p.sent = 0

@@ -68,12 +68,14 @@ func (p *pipe) holdRefused(ref *appendError) {
 	}
 	clear(p.pending[1:])
 	p.pending = p.pending[:1]
-	first, stored := l.refusal.current == nil, notes.Refusal{Batch: notes.Batch{TP: l.tp, Offset: it.Base, Index: it.Index},
+	first := l.refusal.current == nil
+	stored := notes.Refusal{Batch: notes.Batch{TP: l.tp, Offset: it.Base, Index: it.Index},
 		Details: &notes.RefusalDetails{Hash: it.HashBefore, Sequence: it.SeqBefore, Code: ref.code, Message: ref.message, Certain: certain}}
 	if first {
 		l.refusal.current = &Refusal{Group: l.f.id, TP: l.tp, Topic: l.name, Index: it.Index, Offset: it.Base, Sequence: it.SeqBefore,
 			Hash: it.HashBefore, Code: ref.code, Message: ref.message, Since: time.Now(), Certain: certain}
-		l.refusal.saved, p.oldRefusal = &stored, false
+		l.refusal.saved = &stored
+		p.oldRefusal = false
 	}
 	l.stopInput()
 	l.queue.Release(backlog.Load{Bytes: l.queue.Load.Bytes - it.Size(), Batches: l.queue.Load.Batches - 1, Pinned: l.queue.Load.Pinned - int64(it.Pinned)})

@@ -33,7 +33,10 @@ func (r *laneRequests) truncate(offset int64) {
 }
 
 // clear drops the requests, because the pipe has no batches.
-func (r *laneRequests) clear() { r.restart, r.truncateFrom = false, nil }
+func (r *laneRequests) clear() {
+	r.restart = false
+	r.truncateFrom = nil
+}
 
 // interrupt cancels the current attempt or backoff, so that the lane's goroutine handles the requests.
 func (r *laneRequests) interrupt(cause error) {

@@ -44,7 +44,8 @@ func (p *pipe) followBinding() error {
 
 // checkReturn decides whether the log that a new connection has found must be compared before it is served.
 func (conn *connection) checkReturn() error {
-	p, l := conn.p, conn.p.l
+	p := conn.p
+	l := conn.p.l
 
 	// Files may also return under the same topic id, as with ZooKeeper, or without an id. The only sign is then a log that is
 	// longer than what the lane has sent. The lane must restart, or its copy would wait forever for batches that the broker has.
@@ -53,7 +54,8 @@ func (conn *connection) checkReturn() error {
 	err := l.a.notes.EditReturn(l.tp, func(s *notes.Return) {
 		s.Uncompared = s.Uncompared || grown
 		if conn.end == 0 {
-			s.Uncompared, s.Fault = false, ""
+			s.Uncompared = false
+			s.Fault = ""
 		}
 	})
 	if err != nil {

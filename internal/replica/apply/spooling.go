@@ -126,14 +126,16 @@ func (f *feeder) spoolDueCheckpoint(ctx context.Context) (again bool) {
 func (f *feeder) requeueIfCopied() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	c, h := f.spool.due, &f.checkpoints
+	c := f.spool.due
+	h := &f.checkpoints
 	if _, blocked := f.blocked(c.index, false); blocked || c.index <= f.cache.checkpointIndex.Load() {
 		return
 	}
 
 	h.pendingMu.Lock()
 	defer h.pendingMu.Unlock()
-	f.spool.due, c.applied = nil, time.Time{}
+	f.spool.due = nil
+	c.applied = time.Time{}
 	h.pending = append(h.pending, c)
 	slices.SortFunc(h.pending, func(a, b *pendingCheckpoint) int { return cmp.Compare(a.index, b.index) })
 	f.a.flusher.nudge()

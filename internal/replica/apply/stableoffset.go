@@ -21,7 +21,8 @@ type stableFinding struct{ end, stable int64 }
 // append may land between the reads of the two offsets, and a broker does not move them atomically. So a difference counts only
 // if it is seen again after a reconnect.
 func (conn *connection) compareStable(ctx context.Context) error {
-	p, l := conn.p, conn.p.l
+	p := conn.p
+	l := conn.p.l
 	if conn.stableCompared {
 		return nil
 	}

@@ -54,7 +54,9 @@ func (f *feeder) suspend(ctx context.Context) {
 	clear(f.lanes)
 
 	f.checkpoints.pendingMu.Lock()
-	f.checkpoints.pending, f.checkpoints.newBytes, f.checkpoints.durable = nil, 0, 0 // without lanes, nothing would hold them back
+	f.checkpoints.pending = nil // without lanes, nothing would hold them back
+	f.checkpoints.newBytes = 0
+	f.checkpoints.durable = 0
 	f.checkpoints.pendingMu.Unlock()
 	f.mu.Unlock()
 	f.a.bump()

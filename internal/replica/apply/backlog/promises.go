@@ -43,7 +43,8 @@ func (p *Promises) Stored(end int64) {
 	}
 
 	now := time.Now()
-	p.lastStored, p.perBatch = now, min(now.Sub(p.lastStored), now.Sub(p.open[0].committed))
+	p.perBatch = min(now.Sub(p.lastStored), now.Sub(p.open[0].committed))
+	p.lastStored = now
 	p.open = p.open[:copy(p.open, p.open[n:])]
 	if len(p.open) == 0 && cap(p.open) > 2*maxPromisedBatches {
 		p.open = nil
@@ -58,7 +59,9 @@ func (p *Promises) Reach(stored int64) (end int64) {
 	}
 
 	// Each batch needs a request of its own, whereas the batches that wait for an acknowledgement are merged.
-	at, bytes, most := stored, 0, min(maxPromisedBatches, int(maxPromisedAge/max(p.perBatch, time.Millisecond)))
+	at := stored
+	bytes := 0
+	most := min(maxPromisedBatches, int(maxPromisedAge/max(p.perBatch, time.Millisecond)))
 	for _, b := range p.open[:min(len(p.open), most)] {
 		bytes += b.size
 		if b.base != at || bytes > maxPromisedBytes {

@@ -122,6 +122,9 @@ type Refusal struct {
 	Details *RefusalDetails `json:"as,omitempty"`
 }
 
+// IsCertain reports whether there is a refusal, and its batch may have been acknowledged.
+func (r *Refusal) IsCertain() bool { return r != nil && r.Details != nil && r.Details.Certain }
+
 // RefusalDetails has the fields of apply.Refusal that a Batch lacks.
 type RefusalDetails struct {
 	Hash     uint64 `json:"hash"`
