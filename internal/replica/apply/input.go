@@ -99,7 +99,7 @@ func (l laneInput) truncate(c backlog.Truncation) (gone waiters, why *Truncation
 		l.requests.restart = true // the lane dropped what followed the refused batch
 	}
 	l.requests.interrupt(errReconnect)
-	return l.waiters.take(func(w *waiter) bool { return w.truncatedBy(c) }), why
+	return l.requests.waiters.take(func(w *waiter) bool { return w.truncatedBy(c) }), why
 }
 
 // raiseLogStart notes a committed log start.
@@ -137,5 +137,5 @@ func (l laneInput) skip(index uint64) waiters {
 	defer l.mu.Unlock()
 	l.history.skipped = max(l.history.skipped, index)
 	l.forgetAhead()
-	return l.waiters.take(func(w *waiter) bool { return w.skippedBy(index) })
+	return l.requests.waiters.take(func(w *waiter) bool { return w.skippedBy(index) })
 }

@@ -74,7 +74,6 @@ type laneState struct {
 	progress laneProgress
 	history  logHistory
 	refusal  laneRefusal
-	waiters  waiters
 }
 
 // laneStatus is what status shows of a lane. Only the lane's goroutine changes it, except for showRebuilding.

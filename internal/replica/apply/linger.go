@@ -70,7 +70,7 @@ func (l *lane) unawaited(s *laneState, end int64, now time.Time) bool {
 	if !promised && !l.f.linger.allowed.Load() {
 		return false
 	}
-	if len(s.waiters) > 0 || !now.After(s.requests.readUntil) {
+	if len(s.requests.waiters) > 0 || !now.After(s.requests.readUntil) {
 		return false
 	}
 	keepsUp := s.cursor.source == fromFeeder && s.queue.Load.Batches <= maxLaneLingering

@@ -90,8 +90,8 @@ func (l *lane) stopServing(p phase, shown laneStatus, err error) {
 		l.requests.quarantine = ""
 	}
 	l.setPhase(p, shown)
-	all := append(l.waiters, l.start.refuseWaiters(err)...)
-	l.waiters = nil
+	all := append(l.requests.waiters, l.start.refuseWaiters(err)...)
+	l.requests.waiters = nil
 	l.mu.Unlock()
 
 	l.a.bump()

@@ -13,6 +13,7 @@ type laneRequests struct {
 	truncateFrom  *int64                  // drop the pipe's batches from that offset on; nil: none
 	quarantine    string                  // the reason for a quarantine that has not begun yet
 	cancelAttempt context.CancelCauseFunc // ends the current connection attempt; nil during backoff
+	waiters       waiters                 // wait until batches are visible
 	readUntil     time.Time               // until then consumers wait at the broker for the partition's batches
 	wake          chan struct{}           // the pipe has something to do; capacity 1
 	retryNow      chan struct{}           // ends a pause between two attempts; capacity 1

@@ -77,7 +77,7 @@ func (l *lane) addWaiter(w waiter) (waits bool, err error) {
 		return false, nil
 	}
 
-	l.waiters = append(l.waiters, w)
+	l.requests.waiters = append(l.requests.waiters, w)
 	if !w.takesPromise || w.end <= l.progress.maxQueued { // a batch that is yet to come may be promised, and otherwise does not linger
 		l.hurry(&l.laneState)
 	}
@@ -99,5 +99,5 @@ func (l *lane) takeServed() waiters {
 	if !l.serves() {
 		return nil
 	}
-	return l.waiters.take(l.reaches)
+	return l.requests.waiters.take(l.reaches)
 }

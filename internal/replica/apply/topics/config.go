@@ -34,6 +34,7 @@ type configProgress struct {
 	seen       map[uint64]seenConfig
 	sending    map[uint64]bool         // topics whose new settings are being sent
 	handedBack map[uint64]*appendBlock // topics that have the user's config on the broker; see handback.go
+	freeing    map[uint64]*appendBlock // topics whose config lets the broker remove their last segments; see emptied.go
 	changed    watch.Index
 }
 

@@ -37,7 +37,7 @@ func newAppendBlock() *appendBlock { return &appendBlock{make(chan struct{}, 1),
 // to the topic; it must not call the keeper.
 func (k *Keeper) FreeEmptied(ctx context.Context, id uint64, ends int64, within time.Duration, idle func() bool) error {
 	k.mu.Lock()
-	due := k.live[id].Name != "" && k.live[id].Freed != ends && k.freeing[id] == nil && !k.defaults.brokerDeletes
+	due := k.live[id].Name != "" && k.live[id].Freed != ends && k.configs.freeing[id] == nil && !k.defaults.brokerDeletes
 	k.mu.Unlock()
 	if !due {
 		return nil
@@ -58,8 +58,8 @@ func (k *Keeper) FreeEmptied(ctx context.Context, id uint64, ends int64, within 
 	f := newAppendBlock()
 	b := h.binding
 	k.mu.Lock()
-	if due = k.freeing[id] == nil && idle(); due {
-		k.freeing[id] = f
+	if due = k.configs.freeing[id] == nil && idle(); due {
+		k.configs.freeing[id] = f
 	}
 	k.mu.Unlock()
 	if !due {
@@ -134,8 +134,8 @@ func (k *Keeper) endFreeing(id uint64, name string, freed int64) {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	close(k.freeing[id].over)
-	delete(k.freeing, id)
+	close(k.configs.freeing[id].over)
+	delete(k.configs.freeing, id)
 	if k.defaults.brokerDeletes { // restore the user's retention.bytes
 		delete(k.configs.seen, id)
 		k.reconfigure(id)

@@ -76,7 +76,7 @@ func (k *Keeper) handBack(ctx context.Context, b OwnSettings, id uint64, idle fu
 	f := k.configs.handedBack[id]
 	own := k.defaults.ownSettings(h.Open.Config)
 	again := f != nil
-	if !again && k.freeing[id] == nil && idle(id) {
+	if !again && k.configs.freeing[id] == nil && idle(id) {
 		f = newAppendBlock()
 		k.configs.handedBack[id] = f
 	}

@@ -35,7 +35,7 @@ func (k *Keeper) SetBrokerDeletes(deletes bool) {
 		return
 	}
 	k.defaults.brokerDeletes = deletes
-	for _, f := range k.freeing {
+	for _, f := range k.configs.freeing {
 		watch.Signal(f.needed)
 	}
 	if k.defaults.number > 0 || !k.defaults.awaited { // otherwise SetDefaults follows
@@ -48,7 +48,7 @@ func (k *Keeper) AwaitConfigured(ctx context.Context) error {
 	fewest := math.MaxInt
 	for range watch.Changes(ctx, k.configs.changed.Changed) {
 		k.mu.Lock()
-		left := len(k.configs.sending) + len(k.freeing)
+		left := len(k.configs.sending) + len(k.configs.freeing)
 		done := left == 0 && (k.defaults.number > 0 || !k.defaults.awaited)
 		k.mu.Unlock()
 		if done {
@@ -67,7 +67,7 @@ func (k *Keeper) AwaitConfigured(ctx context.Context) error {
 func (k *Keeper) SettingsAwaited(id uint64) <-chan struct{} {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if f := cmp.Or(k.freeing[id], k.configs.handedBack[id]); f != nil {
+	if f := cmp.Or(k.configs.freeing[id], k.configs.handedBack[id]); f != nil {
 		watch.Signal(f.needed)
 		return f.over
 	}

@@ -83,7 +83,6 @@ type Keeper struct {
 	uuids     map[[16]byte]int   // number of bindings per broker topic id, including Gone ones
 	defaults  brokerDefaults
 	compacted map[uint64]*atomic.Bool // topics whose log may have offset gaps; see compaction.go
-	freeing   map[uint64]*appendBlock // see emptied.go
 
 	configs configProgress
 	catalog catalogProgress
@@ -96,8 +95,9 @@ func New(cfg Config) *Keeper {
 		defaults: brokerDefaults{awaited: cfg.AwaitDefaults},
 		permits:  make(map[uint64]*topicPermits), catalog: newCatalogProgress(), closed: make(map[uint64]bool),
 		want: make(map[uint64]*fsm.Open), names: make(map[string]*nameOwner), compacted: make(map[uint64]*atomic.Bool),
-		live: make(map[uint64]Binding), gaps: gapMarks{onlyLost: make(map[uint64]bool)}, freeing: make(map[uint64]*appendBlock), uuids: make(map[[16]byte]int),
-		configs: configProgress{seen: make(map[uint64]seenConfig), sending: make(map[uint64]bool), handedBack: make(map[uint64]*appendBlock)}}
+		live: make(map[uint64]Binding), gaps: gapMarks{onlyLost: make(map[uint64]bool)}, uuids: make(map[[16]byte]int),
+		configs: configProgress{seen: make(map[uint64]seenConfig), sending: make(map[uint64]bool), handedBack: make(map[uint64]*appendBlock),
+			freeing: make(map[uint64]*appendBlock)}}
 }
 
 // Open reads the stored bindings (catalog topic to broker topic id). Work in the background ends with the context.
@@ -131,7 +131,7 @@ func (k *Keeper) Open(ctx context.Context, file *store.File) (err error) {
 	defer k.mu.Unlock()
 	for id, b := range k.live {
 		if b.Freeing {
-			k.freeing[id] = newAppendBlock()
+			k.configs.freeing[id] = newAppendBlock()
 			k.wg.Go(func() { k.endFreeing(id, b.Name, b.Freed) })
 		}
 		if b.HandedBack {
