@@ -52,8 +52,8 @@ func (c *Catalog) BrokersUnasked() bool {
 	return true
 }
 
-// Upgraded reports whether the cluster has run a build that does not ask the brokers for their topics. Its clients may count on creating
-// a topic although a broker has an empty one of that name. A new cluster may pause at CoordinatorLevel.
+// Upgraded reports whether the cluster has run a build that does not ask the brokers for their topics. Nothing depends on it, but
+// it is part of the stored state, so a replay of the log must derive it.
 func (c *Catalog) Upgraded() bool {
 	return c.Adoption.Upgraded || c.FeatureLevel > CoordinatorLevel && c.FeatureLevel < WitnessLevel
 }

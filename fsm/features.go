@@ -47,10 +47,10 @@ import (
 //	   a cluster of one adopts a quarantined topic again
 const FeatureLevel = 14
 
-// MinServingLevel is the feature level of release 1.0.0. A node serves no client and changes nothing but the membership until the
-// catalog has reached it. Lower levels occur while a new cluster starts, and in the stored logs and snapshots of earlier releases,
-// so only this package distinguishes them.
-const MinServingLevel = 10
+// MinServingLevel is the feature level of the previous release, 1.4.0. A node serves no client and changes nothing but the
+// membership until the catalog has reached it. Lower levels occur while a new cluster starts, and in the stored logs and snapshots of
+// earlier releases, so only this package distinguishes them.
+const MinServingLevel = 13
 
 // CertainLevel is the feature level from which a leader may mark batches as certain, and acknowledge them at their commit.
 const CertainLevel = 13

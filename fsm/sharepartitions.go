@@ -4,7 +4,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm/sharestate"
-	"lockstep/kafkawire"
 )
 
 // ShareLevel is the feature level from which there are share groups and group configs, and a consumer
@@ -14,7 +13,7 @@ const ShareLevel = 9
 const sharesStateVersion = placesStateVersion + ShareLevel
 
 // DeadLetterLevel is the feature level from which share-partitions keep track of dead letters.
-const DeadLetterLevel = kafkawire.DeadLetterLevel
+const DeadLetterLevel = 11
 
 const deadLettersStateVersion = placesStateVersion + DeadLetterLevel
 

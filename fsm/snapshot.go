@@ -106,7 +106,7 @@ func (g *Group) Encode() []byte {
 }
 
 // stateVersion returns the oldest format version that has everything in this group, so that
-// older builds can read the state. From feature level 1 on, each level has its own version:
+// the previous release can read the state, and every node has the same bytes. From feature level 1 on, each level has its own version:
 // it may add fields to the catalog.
 func (g *Group) stateVersion() byte {
 	switch {

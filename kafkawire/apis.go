@@ -16,9 +16,6 @@ type API struct {
 	NeedsNoBroker bool
 }
 
-// ConsumeByIDLevel is the feature level from which consumers may name topics by their ids.
-const ConsumeByIDLevel = 12
-
 // kmsg has constants for the type Key only, but its messages return int16.
 const (
 	keyProduce     = int16(kmsg.Produce)

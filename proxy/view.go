@@ -20,8 +20,6 @@ type View struct {
 	// Coordinator is the node that coordinates all consumer groups: the catalog's leader. It is -1
 	// if there is none, if that is the witness, or if the catalog is below fsm.MinServingLevel.
 	Coordinator int32
-	// FeatureLevel is the cluster's feature level, on which some features and versions of APIs depend.
-	FeatureLevel int
 	// MetadataVersion is the lowest metadata.version of the brokers, 0 if none names one.
 	MetadataVersion int16
 	// Transactions is set if producers may begin transactions. Otherwise NoTransactions is the reason to show to users, or empty
@@ -32,9 +30,7 @@ type View struct {
 	// Starting is why this node has not finished its start, or empty. Until then the View may lack any member, topic or feature.
 	// Once it is empty, it stays so while the process runs.
 	Starting string
-	// OlderNodeLevel is the lowest feature level that a node of an older release announces while this one starts, or 0.
-	OlderNodeLevel int
-	Expected       ExpectedNodes
+	Expected ExpectedNodes
 
 	// CatalogReady says that this node has heard from the catalog's leader lately. Otherwise a
 	// topic that it does not know may exist.

@@ -58,24 +58,20 @@ type Hello struct {
 	NodeID      int32  `json:"node_id"`
 	Incarnation string `json:"incarnation"` // the random id of data_dir; checked by the Gate
 	Groups      int    `json:"groups"`      // number of Raft groups; must be equal on all nodes
-	Version     string `json:"version"`     // of the software, for logs
+	Version     string `json:"version"`     // of the software; checked by the Gate
 
 	// Recovery counts the cluster's forced recoveries after a lost quorum; checked by the Gate.
 	Recovery int16 `json:"recovery,omitempty"`
 	// Empty is set if the node is not a member of any cluster. Seed distinguishes a member's cluster from other clusters with the
-	// same ClusterID. Older builds send neither. See Config.Unlisted.
+	// same ClusterID. See Config.Unlisted.
 	Empty bool   `json:"empty,omitempty"`
 	Seed  uint64 `json:"seed,omitempty"`
-	// Catalog is the newest version of the catalog whose members the node knows. Older builds send none.
+	// Catalog is the newest version of the catalog whose members the node knows.
 	Catalog uint64 `json:"catalog,omitempty"`
-	// HasMajority says that the node has been in contact with a majority of its cluster recently. Older builds send none.
+	// HasMajority says that the node has been in contact with a majority of its cluster recently.
 	HasMajority bool `json:"has_majority,omitempty"`
-	// LargeResponses is set by every release from 1.0.0 on. Releases up to 1.3.0 send no response above MaxMessage to a node without it.
-	LargeResponses bool `json:"large_answers,omitempty"`
-	// RaftProgress is set if the node accepts progress reports before a Raft response. See raftprogress.go.
-	RaftProgress bool `json:"raft_progress,omitempty"`
-	// TimeoutNowTerm is set if the node accepts a term in TimeoutNow. A node without it would close the connection.
-	TimeoutNowTerm bool `json:"timeout_now_term,omitempty"`
+	// FeatureLevel is the newest feature level that the node supports; checked by the Gate. Release 1.4.0 sends none.
+	FeatureLevel int `json:"feature_level,omitempty"`
 	// Handlers is how many calls of one connection the node handles at once; 0: defaultHandlers. The transport sets it.
 	Handlers int `json:"handlers,omitempty"`
 
@@ -211,8 +207,16 @@ func readResponse(r io.Reader) (response, error) {
 	}
 }
 
+// sentHello adds the flags that release 1.4.0 requires of a peer.
+type sentHello struct {
+	Hello
+	LargeResponses bool `json:"large_answers"`
+	RaftProgress   bool `json:"raft_progress"`
+	TimeoutNowTerm bool `json:"timeout_now_term"`
+}
+
 func encodeHello(h Hello) ([]byte, error) {
-	body, err := json.Marshal(h)
+	body, err := json.Marshal(sentHello{Hello: h, LargeResponses: true, RaftProgress: true, TimeoutNowTerm: true})
 	if err != nil {
 		return nil, fmt.Errorf("encode hello: %w", err)
 	}

@@ -1,7 +1,7 @@
 package transport
 
 // Methods of peer calls. The numbers are a wire format: nodes of different builds
-// call each other, so a number keeps its meaning forever.
+// call each other, so a number is never used for another method.
 const (
 	MethodJoin         uint8 = 1 // a node asks to enter the cluster; non-members may call it
 	MethodSubmit       uint8 = 2 // propose a control command on a group's leader
@@ -15,7 +15,6 @@ const (
 	MethodAnnounce       uint8 = 16 // what a node leads, and its state
 	MethodCopyBatches    uint8 = 17 // batches from a peer's broker
 	MethodBatchStatus    uint8 = 18 // whether a node's broker has, or refuses, a batch
-	MethodVerified       uint8 = 19 // whether a node has checked its whole replica of a topic
 	MethodLastReplicas   uint8 = 23 // what a node has of the partitions without a complete replica
 	MethodReadIndex      uint8 = 24 // the catalog index that a reader must have applied
 	MethodForeignTopics  uint8 = 36 // topics on a node's broker that are not in the catalog
@@ -42,16 +41,14 @@ const (
 	MethodEndTransactionsBelow uint8 = 91 // a group's leader aborts the transactions that lockstep recover left open
 	MethodVerifyTransaction    uint8 = 92 // which transaction a batch belongs to
 
-	// For the status page. A node of 1.0.0 has neither.
+	// For the status page.
 	MethodRequestCounters uint8 = 100 // the totals of a node's client requests
 	MethodLastHour        uint8 = 101 // the samples that a node has of the last hour
 
 	MethodFloatingClients uint8 = 102 // a node's connections at floating addresses, once they differ from what the caller has
 
-	// A node of 1.2.0 has neither.
 	MethodDigests uint8 = 110 // the newest digests of a node's state machines
 	MethodState   uint8 = 111 // a part of a Raft group's encoded state, for a node whose own has diverged
 
-	// From feature level 12 on.
 	MethodConfirmTopics uint8 = 112 // whether a node's catalog has the same changes of topics as the leader's
 )

@@ -25,7 +25,7 @@ const raftMaxPool = 3
 // leadership transfer it belongs to.
 type TimeoutNowRequest struct {
 	raft.RPCHeader
-	// Term and LastIndex are those of the leader. Both are 0 if either node is of a release without Hello.TimeoutNowTerm.
+	// Term and LastIndex are those of the leader.
 	Term, LastIndex uint64
 }
 

@@ -123,10 +123,8 @@ func (e *raftEncoder) request(args any) error {
 	case *TimeoutNowRequest:
 		e.begin(raftTimeoutNow)
 		e.header(a.RPCHeader)
-		if a.Term != 0 {
-			e.u64(a.Term)
-			e.u64(a.LastIndex)
-		}
+		e.u64(a.Term)
+		e.u64(a.LastIndex)
 	default:
 		return fmt.Errorf("%w: no raft request: %T", errProtocol, args)
 	}
@@ -302,7 +300,7 @@ func readRaftRequest(r *bufio.Reader) (any, error) {
 		}
 		req = a
 	case raftTimeoutNow:
-		req = f.timeoutNow()
+		req = &TimeoutNowRequest{RPCHeader: f.header(), Term: f.u64(), LastIndex: f.u64()}
 	default:
 		return nil, fmt.Errorf("%w: raft request of kind %d", errProtocol, kind)
 	}
@@ -310,21 +308,6 @@ func readRaftRequest(r *bufio.Reader) (any, error) {
 		return nil, err
 	}
 	return req, nil
-}
-
-// timeoutNow decodes the head, which ends after the header if the sender names no term.
-func (d *raftDecoder) timeoutNow() *TimeoutNowRequest {
-	t := &TimeoutNowRequest{RPCHeader: d.header()}
-	if len(d.b) == 0 {
-		return t
-	}
-
-	t.Term = d.u64()
-	t.LastIndex = d.u64()
-	if t.Term == 0 && d.err == nil {
-		d.err = fmt.Errorf("%w: a TimeoutNow of term 0", errProtocol)
-	}
-	return t
 }
 
 // appendEntries decodes the head. readRaftEntries fills in the entries' data.

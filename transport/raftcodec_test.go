@@ -52,7 +52,7 @@ func raftAnswers() []any {
 func wire(t testing.TB, req any) []byte {
 	t.Helper()
 	var b bytes.Buffer
-	s := &RaftStream{Peer: &Hello{TimeoutNowTerm: true}, w: bufio.NewWriter(&b)}
+	s := &RaftStream{Peer: &Hello{}, w: bufio.NewWriter(&b)}
 	if err := s.Send(req); err != nil {
 		t.Fatal(err)
 	}
@@ -123,7 +123,7 @@ func TestRaftMessagesAreChecked(t *testing.T) {
 		"a head of 4 GiB":     {raftAppendEntries, 0xff, 0xff, 0xff, 0xff},
 		"an unknown kind":     {9, 0, 0, 0, 0},
 		"an entry of 2 GiB":   claim,
-		"bytes behind a head": append([]byte{raftTimeoutNow, 0, 0, 0, 10}, make([]byte, 10)...),
+		"bytes behind a head": append([]byte{raftTimeoutNow, 0, 0, 0, 26}, make([]byte, 26)...),
 	} {
 		if _, err := readRaftRequest(bufio.NewReader(bytes.NewReader(b))); !errors.Is(err, errProtocol) {
 			t.Errorf("%s: %v, want %v", name, err, errProtocol)

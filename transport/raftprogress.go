@@ -66,7 +66,6 @@ func (s *RaftStream) read(resp any, timeout time.Duration) error {
 // timeout is needed because Raft's main loop reads a snapshot directly from the stream, and cannot vote in the meantime.
 type requestReader struct {
 	c        net.Conn
-	reports  bool          // the sender has Hello.RaftProgress
 	reported time.Time     // time of the last report, or of the request's start; zero between requests
 	limited  bool          // c has a read deadline
 	received *atomic.Int64 // see GroupTransport.received
@@ -103,7 +102,7 @@ func (r *requestReader) Read(b []byte) (n int, err error) {
 	if n > 0 {
 		r.received.Store(time.Now().UnixNano())
 	}
-	if r.failed == nil && r.reports && time.Since(r.reported) >= progressEvery {
+	if r.failed == nil && time.Since(r.reported) >= progressEvery {
 		r.reported = time.Now()
 		_, r.failed = deadlineWriter{r.c, RaftTimeout}.Write([]byte{raftResponseProgress, 0, 0, 0, 0})
 	}

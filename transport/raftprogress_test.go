@@ -52,8 +52,8 @@ func (c narrowConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-func narrowPair(t *testing.T, rate int, progress bool) (a, b *testNode) {
-	return pair(t, inMemory(), func(c *Config) { c.Network, c.Self.RaftProgress = narrowNetwork{c.Network, rate}, progress })
+func narrowPair(t *testing.T, rate int) (a, b *testNode) {
+	return pair(t, inMemory(), func(c *Config) { c.Network = narrowNetwork{c.Network, rate} })
 }
 
 func largeEntry() *raft.AppendEntriesRequest {
@@ -97,20 +97,17 @@ func acceptOne(g *bareTransport) {
 }
 
 func TestRaftRequestLivesWhileBytesFlow(t *testing.T) {
-	// At the lower rate, the buffer alone outlasts RaftTimeout.
-	for peer, rate := range map[string]int{"reporting": 64 << 10, "older": 256 << 10} {
-		for name, send := range largeRequests {
-			t.Run(name+" to "+peer, func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
-					a, b := narrowPair(t, rate, peer == "reporting")
-					serveAll(t, a, b)
-					go acceptOne(openGroup(t, b))
-					if err := send(openGroup(t, a)); err != nil {
-						t.Error(err)
-					}
-				})
+	for name, send := range largeRequests {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				a, b := narrowPair(t, 64<<10) // the buffer alone outlasts RaftTimeout
+				serveAll(t, a, b)
+				go acceptOne(openGroup(t, b))
+				if err := send(openGroup(t, a)); err != nil {
+					t.Error(err)
+				}
 			})
-		}
+		})
 	}
 }
 
@@ -179,7 +176,7 @@ func TestVectoredWriteLivesWhileBytesFlow(t *testing.T) {
 
 func TestCallLivesWhileBytesFlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, b := narrowPair(t, 1<<20, true)
+		a, b := narrowPair(t, 1<<20)
 		b.Handle(1, func(ctx context.Context, _ Hello, payload []byte) ([]byte, error) {
 			if len(payload) == 0 {
 				<-ctx.Done()

@@ -43,9 +43,6 @@ func newRaftStream(c *conn, target raftTarget, peer Hello) *RaftStream {
 
 // Send sends a request, without the data of a snapshot.
 func (s *RaftStream) Send(req any) error {
-	if t, ok := req.(*TimeoutNowRequest); ok && !s.Peer.TimeoutNowTerm {
-		req = &TimeoutNowRequest{RPCHeader: t.RPCHeader}
-	}
 	if err := s.head.request(req); err != nil {
 		return err
 	}

@@ -17,21 +17,6 @@ func raftPair(t *testing.T, change ...func(*Config)) (from, to *bareTransport, a
 	return openGroup(t, x), openGroup(t, y), raft.ServerAddress(y.Addr().String())
 }
 
-// An older build closes the stream if a TimeoutNow has more than a header.
-func TestTimeoutNowNamesItsTermToNewerBuilds(t *testing.T) {
-	for reads, want := range map[bool]TimeoutNowRequest{true: {Term: 4, LastIndex: 9}, false: {}} {
-		from, to, at := raftPair(t, func(c *Config) { c.Self.TimeoutNowTerm = reads })
-		go func() {
-			_ = from.call("2", at, &TimeoutNowRequest{Term: 4, LastIndex: 9}, new(raft.TimeoutNowResponse), nil)
-		}()
-
-		got := within(t, to.Consumer(), "the request").Command.(*TimeoutNowRequest)
-		if got.Term != want.Term || got.LastIndex != want.LastIndex {
-			t.Errorf("a peer with TimeoutNowTerm %t gets %+v", reads, got)
-		}
-	}
-}
-
 func TestRaftCallEndsWithItsContext(t *testing.T) {
 	from, to, _ := raftPair(t)
 	ctx, cancel := context.WithCancel(from.Context())

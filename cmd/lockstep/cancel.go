@@ -64,7 +64,7 @@ func cancelledExchange(action string, m status.Member) string {
 		return ""
 	case action == admin.MemberUndrain && running:
 		return fmt.Sprintf("this cancels the exchange of the broker of node %d; %s", m.ID, checks)
-	case action == admin.MemberUndrain: // also if an older node was asked
+	case action == admin.MemberUndrain:
 		return fmt.Sprintf("if node %d was drained by lockstep exchange begin, which is not known here, this cancels that exchange; %s", m.ID, checks)
 	case running && (action == admin.MemberRemove || action == admin.MemberReplace):
 		return fmt.Sprintf("this cancels the exchange of the broker of node %d; keep the old broker's files", m.ID)

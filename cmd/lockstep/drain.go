@@ -93,7 +93,7 @@ func stillNeeded(st *status.Cluster, id int32) string {
 	if i := slices.IndexFunc(st.Groups, func(g status.Group) bool { return g.Leader == id || g.Leader == 0 }); i >= 0 {
 		return fmt.Sprintf("no other node leads Raft group %d", st.Groups[i].Group)
 	}
-	return st.Counted().Needed[id]
+	return st.Safety.Needed[id]
 }
 
 func undrainCommand() *cobra.Command {

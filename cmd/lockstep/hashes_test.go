@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/admin"
 	"lockstep/kafkawire"
@@ -25,9 +24,6 @@ func TestAdminPortShowsNoPlainHash(t *testing.T) {
 	c.identical()
 	addr, client := c.nodes[1].cfg.Admin.Listen, admin.NewClient(nil)
 	defer client.Close()
-	if !c.nodes[1].app.Monitor().AwaitFeatureLevel(c.ctx, fsm.MajorityLevel) {
-		t.Fatal("the feature level is not raised")
-	}
 
 	fetch, part := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
 	fetch.MaxBytes, part.PartitionMaxBytes = 1<<20, 1<<20

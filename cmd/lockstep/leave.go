@@ -45,7 +45,7 @@ topic's configs again when the node restarts or the topic is written to. This is
 "lockstep backup now" takes a restore point, and "lockstep backup prepare" prepares the brokers for
 a copy of their files.`
 
-// stillRuns is for an operator who follows the steps of an earlier release.
+// stillRuns warns that --end-transactions alone does not end the cluster.
 const stillRuns = "the nodes still start at the next boot, and would take the clients' port and change their brokers: run " +
 	"lockstep leave --keep-this-broker, or systemctl disable --now lockstep on every machine"
 

@@ -54,7 +54,7 @@ func interruptible() (context.Context, context.CancelFunc) {
 	return signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 }
 
-// ignoreLimitsVariable stands for --ignore-limits. The chart sets it, because an older image would reject the flag.
+// ignoreLimitsVariable stands for --ignore-limits.
 const ignoreLimitsVariable = "LOCKSTEP_IGNORE_LIMITS"
 
 // statusFlags are the flags that decide the exit code of status.
@@ -186,7 +186,7 @@ func printStatus(w io.Writer, st *status.Cluster) error {
 		return err
 	}
 
-	printUnderReplicated(w, st.Counted())
+	printUnderReplicated(w, &st.Safety)
 	printProfiles(w, st)
 	printTransactions(w, st.Transactions)
 	printShareGroups(w, st.ShareGroups)

@@ -18,10 +18,11 @@ import (
 	"lockstep/internal/cluster/safety"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/sys/finding"
 )
 
 func sampleStatus() status.Cluster {
-	return status.Cluster{ClusterID: "demo", NodeID: 2, Healthy: true, Topics: 4, Safety: &safety.Report{Tolerates: 1, AnyMajority: true, Total: 9, Fewest: 3},
+	return status.Cluster{ClusterID: "demo", NodeID: 2, Healthy: true, Topics: 4, Safety: safety.Report{Tolerates: 1, AnyMajority: true, Total: 9, Fewest: 3},
 		Nodes: []status.Node{
 			{ID: 1, Alive: true, Version: "1.1.0", Disk: &diskspace.Report{Room: 72 << 30}, Kafka: map[string]string{"PLAINTEXT": "a:9092"}, Raft: "a:7400", Incarnation: "0123456789abcdef", Broker: status.Broker{State: "up", Kind: "kafka"}},
 			{ID: 2, Alive: true, Kafka: map[string]string{"IN": "b:1", "EX": "b:2"}, Raft: "b:7400", Broker: status.Broker{State: "up"}},
@@ -106,10 +107,9 @@ NODE  RAFT LOG  UNFLUSHED/LIMIT  DISK    COPYING                                
 
 func TestStatusOfAnUnhealthyCluster(t *testing.T) {
 	closed := loopback(testPorts(t, 1)[0])
-	st := sampleStatus()
-	st.Healthy, st.Problems = false, []string{"node 3 is unreachable"}
+	st := withFindings(sampleStatus(), finding.New(finding.NodeDown, "node 3 is down"))
 	st.Nodes[2].Alive, st.Groups[0].Leader = false, 0
-	st.Safety = nil
+	st.Safety.Tolerates = 0
 	addr := serveStatus(t, &st)
 	out, code, err := runCommand(statusCommand(), "--admin", closed, "--admin", addr)
 	if code != exitFailed || !errors.Is(err, errNotHealthy) {
@@ -126,6 +126,7 @@ func TestStatusOfAnUnhealthyCluster(t *testing.T) {
 		t.Errorf("-o json: exit %d, %v\n%s", code, err, out)
 	}
 	st.Nodes[0].Problem = "kept out"
+	st.Safety = safety.Report{Tolerates: -1}
 	if got := tolerance(&st); !strings.Contains(got, "1/3 nodes, no majority") {
 		t.Errorf("one node of three: %s", got)
 	}

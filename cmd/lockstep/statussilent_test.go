@@ -8,12 +8,12 @@ import (
 	"testing"
 	"time"
 
+	"lockstep/internal/cluster/safety"
 	"lockstep/internal/cluster/status"
-	"lockstep/internal/replica/apply"
 )
 
 func TestSilentPeerIsMarkedAndStatusSucceeds(t *testing.T) {
-	st := olderStatus(apply.StateReady)
+	st := healthyStatus()
 	st.Nodes[2].Silent = time.Second
 	printsRows(t, serveResult(t, &st), "status", "tolerates 1 failure by old reports of node 3", "clients: unknown", "node 3: silent for 1 s")
 }
@@ -21,7 +21,7 @@ func TestSilentPeerIsMarkedAndStatusSucceeds(t *testing.T) {
 func TestWaitPrefersCurrentReports(t *testing.T) {
 	var asked atomic.Int32
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		st := olderStatus(apply.StateReady)
+		st := healthyStatus()
 		if asked.Add(1) == 1 {
 			st.Nodes[2].Silent = time.Second
 		}
@@ -33,7 +33,7 @@ func TestWaitPrefersCurrentReports(t *testing.T) {
 }
 
 func TestOutsiderDoesNotJudgeTheCluster(t *testing.T) {
-	st := status.Cluster{NodeID: 2, Groups: []status.Group{{}},
+	st := status.Cluster{NodeID: 2, Groups: []status.Group{{}}, Safety: safety.Report{Tolerates: -1},
 		Nodes: []status.Node{{ID: 1}, {ID: 2, Alive: true, Problem: "its data_dir is new"}, {ID: 3}}}
 
 	if got := tolerance(&st); got != "this node takes no part: ask another" {

@@ -142,19 +142,5 @@ func (f *statusFlags) unfinished(st *status.Cluster) (percent int64, what string
 		}
 	}
 
-	if what = st.FirstProblem(f.ignoreLimits); what != "" {
-		return 0, what
-	}
-
-	// An older node calls the cluster healthy although a node is stopping, or replicas are incomplete.
-	counted := st.Counted()
-	for _, n := range st.Nodes {
-		if n.State == status.NodeStopping {
-			return 0, fmt.Sprintf("node %d is stopping", n.ID)
-		}
-		if why := counted.IncompleteReason(n.ID); why != "" {
-			return 0, fmt.Sprintf("node %d %s", n.ID, why)
-		}
-	}
-	return 0, ""
+	return 0, st.FirstProblem(f.ignoreLimits)
 }

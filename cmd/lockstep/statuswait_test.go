@@ -11,7 +11,7 @@ import (
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/safety"
 	"lockstep/internal/cluster/status"
-	"lockstep/internal/replica/apply"
+	"lockstep/internal/sys/finding"
 )
 
 // Waiting ends when nothing is copied any more and the cluster is healthy, or
@@ -36,8 +36,7 @@ func TestStatusWait(t *testing.T) {
 	if asked != 3 {
 		t.Errorf("asked %d times, not until nothing is copied", asked)
 	}
-	sick := sampleStatus()
-	sick.Healthy, sick.Problems = false, []string{"node 3 is away"}
+	sick := withFindings(sampleStatus(), finding.New(finding.NodeDown, "node 3 is away"))
 	began := time.Now()
 	out, code, _ := runCommand(statusCommand(), "--admin", serveStatus(t, &sick), "--wait", "700ms")
 	if code != exitFailed || !strings.Contains(out, "node 3 is away") || time.Since(began) < 700*time.Millisecond {
@@ -48,27 +47,24 @@ func TestStatusWait(t *testing.T) {
 			t.Errorf("--wait %s: exit %d, %v", wait, code, err)
 		}
 	}
-	sick.Problems = nil
 	if percent, what := new(statusFlags).unfinished(&sick); percent != 42-1 || !strings.Contains(what, "node 3 copies") {
 		t.Errorf("%d, %q", percent, what)
 	}
 	sick.Nodes = nil
-	if _, what := new(statusFlags).unfinished(&sick); what != "not healthy" {
+	if _, what := new(statusFlags).unfinished(&sick); what != "node 3 is away" {
 		t.Errorf("%q", what)
 	}
 }
 
 func TestWaitThatRunsOutFails(t *testing.T) {
-	stopping := olderStatus(apply.StateReady)
-	stopping.Nodes[2].State = status.NodeStopping
-	restoring := olderStatus(apply.StateReady)
+	stopping := withFindings(healthyStatus(), finding.New(finding.NodeStopping, "node 3 is stopping"))
+	restoring := healthyStatus()
 	restoring.Nodes[0].Restore = &monitor.RestoreReport{Topics: 1}
 
 	for want, st := range map[string]status.Cluster{
-		"node 3 is stopping":              stopping,
-		"node 1 restores":                 restoring,
-		"node 3 copies 42%":               sampleStatus(),
-		"partition orders/0 is attaching": olderStatus(apply.StateConnecting, 2),
+		"node 3 is stopping": stopping,
+		"node 1 restores":    restoring,
+		"node 3 copies 42%":  sampleStatus(),
 	} {
 		out, code, err := runCommand(statusCommand(), "--admin", serveStatus(t, &st), "--wait", "20ms")
 		if code != exitFailed || !strings.Contains(err.Error(), want) || !strings.Contains(out, "3/3 nodes") {
@@ -78,8 +74,8 @@ func TestWaitThatRunsOutFails(t *testing.T) {
 }
 
 func TestDrainFailsWhileTheNodeIsNeeded(t *testing.T) {
-	st := olderStatus(apply.StateReady)
-	st.Safety = &safety.Report{Needed: map[int32]string{2: "it has the last replica"}, UnderReplicated: 8,
+	st := healthyStatus()
+	st.Safety = safety.Report{Needed: map[int32]string{2: "it has the last replica"}, UnderReplicated: 8,
 		Partitions: []safety.UnderReplicated{{Topic: "orders", Complete: []int32{2}, Incomplete: []int32{1, 3}}}}
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(&st) }))
 	defer s.Close()
@@ -94,26 +90,27 @@ func TestDrainFailsWhileTheNodeIsNeeded(t *testing.T) {
 }
 
 func TestStatusCanIgnoreLimits(t *testing.T) {
-	exit := func(problems []string, args ...string) int {
-		st := olderStatus(apply.StateReady)
-		st.Healthy, st.Problems, st.Limits = false, problems, []string{"full"}
+	full := finding.New(finding.LimitReached, "full")
+	down := finding.New(finding.NodeDown, "down")
+	exit := func(problems []finding.Finding, args ...string) int {
+		st := withFindings(healthyStatus(), problems...)
 		_, code, _ := runCommand(statusCommand(), append(args, "--admin", serveStatus(t, &st))...)
 		return code
 	}
 
 	for _, wait := range []string{"--wait=0", "--wait=10ms"} {
-		got := [...]int{exit([]string{"full"}, wait, "--ignore-limits=false"), exit([]string{"full"}, wait, "--ignore-limits"), exit([]string{"full", "down"}, wait, "--ignore-limits")}
+		got := [...]int{exit([]finding.Finding{full}, wait, "--ignore-limits=false"), exit([]finding.Finding{full}, wait, "--ignore-limits"), exit([]finding.Finding{down, full}, wait, "--ignore-limits")}
 		if got != [...]int{exitFailed, 0, exitFailed} {
 			t.Errorf("%s: exit codes %v", wait, got)
 		}
 	}
 
-	if now, waited := exit([]string{"full"}), exit([]string{"full"}, "--wait=10ms"); now != exitFailed || waited != 0 {
+	if now, waited := exit([]finding.Finding{full}), exit([]finding.Finding{full}, "--wait=10ms"); now != exitFailed || waited != 0 {
 		t.Errorf("by default: exit %d, and %d with --wait", now, waited)
 	}
 
 	t.Setenv(ignoreLimitsVariable, "true")
-	if code := exit([]string{"full"}); code != 0 {
+	if code := exit([]finding.Finding{full}); code != 0 {
 		t.Errorf("with the variable: exit %d", code)
 	}
 }

@@ -32,7 +32,7 @@ func explainWait(ctx context.Context, client *admin.Client, addr, what string, s
 
 func withReason(what string, st *status.Cluster) string {
 	problem := st.FirstProblem(false)
-	unavailable := st.NotReady > 0 || st.Counted().Tolerates < 0
+	unavailable := st.NotReady > 0 || st.Safety.Tolerates < 0
 
 	switch {
 	case unavailable && problem != "":

@@ -11,7 +11,7 @@ func TestAWaitSaysWhy(t *testing.T) {
 	t.Parallel()
 	st := sampleStatus()
 	st.Healthy = false
-	st.Safety = &safety.Report{Tolerates: -1}
+	st.Safety = safety.Report{Tolerates: -1}
 	st.Nodes[0].Alive = false
 	st.Nodes[2].Alive = false
 

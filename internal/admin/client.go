@@ -3,7 +3,6 @@ package admin
 import (
 	"bufio"
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -37,7 +36,7 @@ const (
 // ErrStalled is returned when a node stops sending in the middle of a digest.
 var ErrStalled = errors.New("the node sends nothing more")
 
-// errNoRoute is returned when a node does not know a path, as an older release may not.
+// errNoRoute is returned when a node does not know a path, as the previous release may not.
 var errNoRoute = errors.New("HTTP 404 Not Found")
 
 // ResponseError is a node's own error response to a request that it did not execute.
@@ -77,6 +76,9 @@ func (c *Client) Close() { c.http.CloseIdleConnections() }
 // Status returns a node's status of the cluster, decoded and as it was sent.
 func (c *Client) Status(ctx context.Context, addr string) (st status.Cluster, raw []byte, err error) {
 	raw, err = c.askFor(ctx, &st, addr, "for its status", "/status", nil)
+	if err == nil && !bytes.Contains(raw, []byte(`"findings"`)) { // such a status would look as if nothing were wrong
+		err = fmt.Errorf("%s runs a release before 1.4.0: use the lockstep of that release, and see %s", addr, finding.Describe(finding.OldRelease).Page)
+	}
 	return st, raw, err
 }
 
@@ -205,7 +207,7 @@ func (c *Client) send(ctx context.Context, method, addr, path string, q url.Valu
 		if resp.StatusCode == http.StatusUnauthorized {
 			body.Error = c.explainRefusal(body.Error)
 		}
-		return nil, &ResponseError{Status: resp.StatusCode, Text: body.Error, Kind: cmp.Or(body.Kind, finding.OfOlderRefusal(body.Error))}
+		return nil, &ResponseError{Status: resp.StatusCode, Text: body.Error, Kind: body.Kind}
 	}
 	if u.Scheme == "http" && resp.StatusCode == http.StatusBadRequest && bytes.Contains(text, []byte("HTTPS server")) { // net/http's text
 		return nil, ErrWantsTLS
@@ -228,8 +230,8 @@ type Digest struct {
 	stall  *time.Timer
 }
 
-// DigestBelow opens the digest of a partition's batches below an offset. A node of an older build sends the others too. The caller
-// closes it. With records, each batch also lists its records, except for transaction markers and fillers. Compacted topics need
+// DigestBelow opens the digest of a partition's batches below an offset. The caller closes it.
+// With records, each batch also lists its records, except for transaction markers and fillers. Compacted topics need
 // this: brokers compact independently, so their batches differ.
 func (c *Client) DigestBelow(ctx context.Context, addr, topic string, partition int32, to int64, records bool) (*Digest, error) {
 	ctx, cancel := context.WithCancelCause(ctx)

@@ -36,8 +36,6 @@ type PartitionInfo struct {
 	NoLongerCompacted bool `json:"no_longer_compacted,omitempty"`
 	// Lost are the offset ranges that an operator wrote off with accept-loss.
 	Lost fsm.LostRanges `json:"lost,omitempty"`
-	// ComparesKeys equals Compacted. The command of an earlier release compares keys only at a node that sets it.
-	ComparesKeys bool `json:"compares_keys,omitempty"`
 	// KeepsDeleted is true if the node's broker cannot delete the records below Start.
 	KeepsDeleted bool `json:"keeps_deleted,omitempty"`
 	// Unstable is how far the last stable offset lies below End.
@@ -100,7 +98,7 @@ func (s *Server) partitions(w http.ResponseWriter, _ *http.Request) {
 	for i := range out { // not while the state machines wait
 		p := &out[i]
 		gaps := s.cfg.Gaps(fsm.TP{Topic: p.TopicID, Partition: p.Partition})
-		p.Compacted, p.ComparesKeys = gaps.Some, gaps.Some
+		p.Compacted = gaps.Some
 		p.OnlyLost, p.NoLongerCompacted, p.Lost = gaps.Some && !gaps.Anywhere, gaps.Anywhere && !gaps.Growing, gaps.Lost
 		if p.HashKey = UnknownKey; unknown == nil {
 			p.HashKey, p.Hash = id, key.of(fsm.TP{Topic: p.TopicID, Partition: p.Partition}).chain(hashes[i])

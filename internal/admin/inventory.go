@@ -106,8 +106,5 @@ func (c *Client) Group(ctx context.Context, addr, name string) (inventory.GroupD
 
 func askInventory[T any](ctx context.Context, c *Client, addr, path string, q url.Values) (result T, err error) {
 	_, err = c.askFor(ctx, &result, addr, "for "+path, path, q)
-	if errors.Is(err, errNoRoute) {
-		return result, fmt.Errorf("%s cannot list topics and groups: name a node of release 1.1.0 or later with --admin", addr)
-	}
 	return result, err
 }

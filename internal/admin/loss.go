@@ -57,9 +57,6 @@ func (c *Client) SaveLosses(ctx context.Context, addr string, losses []controlle
 		}
 
 		r, err := askLong[logrescue.Report](ctx, c, addr, "/saved/losses", url.Values{"losses": {string(raw)}})
-		if errors.Is(err, errNoRoute) {
-			return logrescue.Report{Warnings: []string{addr + " runs an older release, so no Raft log was read"}}, nil
-		}
 		if err != nil {
 			return all, err
 		}

@@ -117,7 +117,7 @@ func diskCell(n status.Node) g.Node {
 
 func (p *page) behindCell(n status.Node) g.Node {
 	otherwise := unknown
-	if counted := p.Status.Counted(); n.Broker.State == "up" && n.Problem == "" && counted.Tolerates >= 0 && counted.IncompleteReason(n.ID) == "" {
+	if counted := p.Status.Safety; n.Broker.State == "up" && n.Problem == "" && counted.Tolerates >= 0 && counted.IncompleteReason(n.ID) == "" {
 		otherwise = "no"
 	}
 	return g.Text(cmp.Or(p.Status.Behind(&n), otherwise))

@@ -92,7 +92,7 @@ func (p *page) clusterTiles() g.Node {
 	up := st.Tolerance().Up
 	nodes := tile{"Nodes up", g.Text(count(up)), "of " + count(len(st.Nodes)), toneIf(up < len(st.Nodes), "warn")}
 
-	counted := st.Counted()
+	counted := st.Safety
 	figure := func(name string, n int, relation, tone string) tile {
 		if st.Partitions() == 0 && !counted.Current {
 			return tile{name, g.Text(unknown), "not known here", ""}

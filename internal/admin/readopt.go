@@ -21,7 +21,7 @@ func (c *Client) Readopt(ctx context.Context, addr string, r readopt.Request) (*
 	q := url.Values{"topic": {r.Topic}, "accept_loss": {strconv.FormatBool(r.AcceptLoss)}, "discard": {strconv.FormatBool(r.Discard)}}
 	result, err := askLong[readopt.Result](ctx, c, addr, "/readopt", q)
 	switch {
-	case errors.Is(err, errNoRoute): // an older release can only copy from peers
+	case errors.Is(err, errNoRoute): // release 1.4.0 can only copy from peers
 		return &readopt.Result{HasPeers: true}, nil
 	case errors.Is(err, errCutShort):
 		return nil, fmt.Errorf("%w; run the command again if lockstep status still reports the topic", err)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 
 	"lockstep/internal/cluster/logrescue"
@@ -44,23 +43,8 @@ func (c *Client) Saved(ctx context.Context, addr string) ([]saved.Entry, error) 
 
 // ProduceSaved has a node append its saved records of a topic to the topic named to. A compacted one needs overwrite.
 func (c *Client) ProduceSaved(ctx context.Context, addr, topic, to string, overwrite bool) (*saved.Result, error) {
-	if !overwrite {
-		if err := c.refuseCompacted(ctx, addr, cmp.Or(to, topic)); err != nil {
-			return nil, err
-		}
-	}
-
 	q := url.Values{"topic": {topic}, "to": {to}, "overwrite": {strconv.FormatBool(overwrite)}}
 	return askLong[saved.Result](ctx, c, addr, "/saved/produce", q)
-}
-
-// refuseCompacted is for nodes up to 1.1.0, which do not check that themselves.
-func (c *Client) refuseCompacted(ctx context.Context, addr, topic string) error {
-	all, err := c.Partitions(ctx, addr)
-	if slices.ContainsFunc(all, func(p PartitionInfo) bool { return p.Topic == topic && p.Compacted && !p.OnlyLost }) {
-		return saved.RefuseCompacted(topic)
-	}
-	return err
 }
 
 // DiscardSaved has a node delete its saved records of a topic.

@@ -27,7 +27,7 @@ func offlineStatus() status.Cluster {
 		ClusterID: "prod", NodeID: 1, Topics: 7, NotReady: 3, Problems: []string{"node 3 is unreachable"},
 		Findings: []finding.Finding{finding.New(finding.NodeDown, "node 3 is down for 58 s").At(3)},
 		Backup:   &status.Backup{Uploader: 1, Age: 90},
-		Safety:   &safety.Report{Tolerates: -1, Total: 12, UnderReplicated: 11},
+		Safety:   safety.Report{Tolerates: -1, Total: 12, UnderReplicated: 11},
 		Nodes: []status.Node{
 			{ID: 1, Alive: true, State: status.NodeUp, Version: "v1", Rack: "east", Raft: "node-1:7400", Admin: "node-1:7501",
 				Incarnation: "0123456789abcdef", Kafka: map[string]string{"PLAINTEXT": "kafka-1:9092"}, Coordinators: 16,
@@ -123,7 +123,7 @@ func TestStatusPageSaysThatThereIsNoBackup(t *testing.T) {
 }
 
 func TestStatusPageCountsNothingWithoutTheCatalog(t *testing.T) {
-	st := status.Cluster{Safety: &safety.Report{Tolerates: -1}}
+	st := status.Cluster{Safety: safety.Report{Tolerates: -1}}
 	wantText(t, rendered(t, st), "Topics – not known", "Under-replicated –", "Not ready –")
 }
 
@@ -156,7 +156,7 @@ func TestStatusPageVerdicts(t *testing.T) {
 			s.Groups[0].Members = []status.Replica{{Node: 2, Offline: []apply.PartitionStatus{{Topic: "t", State: string(apply.StateCopying)}}}}
 		}, "Catching up 3 of 3 nodes are up; the cluster survives the loss of 1 more"},
 		{"no complete replica", func(s *status.Cluster) {
-			s.Safety = &safety.Report{AnyMajority: true, Current: true, Total: 9, UnderReplicated: 7}
+			s.Safety = safety.Report{AnyMajority: true, Current: true, Total: 9, UnderReplicated: 7}
 			s.Healthy = false
 		}, "✕ Records at risk"},
 		{"one down", func(s *status.Cluster) { s.Nodes[2].Alive, s.Healthy = false, false }, "Needs attention 2 of 3 nodes are up; one more failure can stop writes"},

@@ -55,7 +55,6 @@ type Config struct {
 // View is what this node knows about the others (monitor.Monitor).
 type View interface {
 	Announcements() map[int32]*monitor.Announcement
-	AwaitFeatureLevel(ctx context.Context, level int) bool
 	SetFormerTopics(names []string)
 	Changed() (*proxy.View, <-chan struct{})
 }
@@ -66,8 +65,6 @@ type Requests interface {
 	Submit(ctx context.Context, group uint32, kind fsm.Kind, body any) (fsm.Result, error)
 	// CatalogCurrent waits until this node's catalog has every acknowledged change.
 	CatalogCurrent(ctx context.Context) error
-	// CheckSettingsKnown refuses settings that an older build in the cluster would ignore.
-	CheckSettingsKnown(ctx context.Context, config map[string]string) error
 	// AwaitPartitions waits until clients see that many partitions of a topic.
 	AwaitPartitions(ctx context.Context, id uint64, name string, total int) error
 }
@@ -102,7 +99,7 @@ func New(cfg Config, n *raftnode.Node, v View, requests Requests, transactions T
 	adopter := &Adopter{cfg: cfg, log: cfg.Logger.Named("cluster"), node: n, view: v, requests: requests, transactions: transactions, brokers: brokers}
 	adopter.takenOver = make(chan struct{})
 	if brokers != nil {
-		brokers.awaitAll, brokers.adopt = cfg.AutoAdopt, adopter.Adopt
+		brokers.awaitAll = cfg.AutoAdopt
 		brokers.ignored = cfg.Ignored
 		brokers.earlier.broker = cfg.Tables
 		brokers.earlier.defaults = cfg.Defaults

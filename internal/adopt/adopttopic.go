@@ -84,9 +84,6 @@ func (a *Adopter) Adopt(ctx context.Context, o AdoptRequest) (*AdoptResult, erro
 		return nil, err
 	}
 	config, dropped := topicsettings.Adoptable(p.scan.ConfigToAdopt())
-	if err := a.checkTopicKnown(ctx, p.scan, config); err != nil {
-		return nil, fmt.Errorf("adopt topic %s: %w", o.Topic, err)
-	}
 	if o.AbortOpen && len(p.withOpen()) > 0 {
 		if err := a.abortOpen(ctx, p, topic); err != nil {
 			return nil, err
@@ -106,9 +103,6 @@ func (a *Adopter) enter(ctx context.Context, p *adoptPlan, config map[string]str
 	command.Factor = 1 // as on its single broker, so that tools which declare topics find no change
 
 	if p.scan.EpochOffset > 0 { // an earlier cluster had the topic
-		if !a.view.AwaitFeatureLevel(ctx, fsm.RisingEpochsLevel) {
-			return nil, fmt.Errorf("adopt topic %s: not every node can continue its leader epochs: upgrade all nodes first", r.Topic)
-		}
 		command.EpochOffset = p.scan.EpochOffset
 		command.Factor = p.scan.Factor
 	}
@@ -218,8 +212,8 @@ func (a *Adopter) compareCopies(ctx context.Context, p *adoptPlan, topic uint64,
 		}
 	}
 	contents, errs := peercall.AskAll(nodes, func(id int32) (*foreigntopics.Content, error) {
-		return a.brokers.scan(ctx, id, scanQuery{Name: p.request.Topic, Topic: topic, CopyIDs: true, Gaps: true, Transactions: true, Shares: true,
-			AbortOpen: slices.Contains(abort, id), Senders: p.served, ByGroup: true, NoOffsets: id != p.source,
+		return a.brokers.scan(ctx, id, scanQuery{Name: p.request.Topic, Topic: topic, Gaps: true,
+			AbortOpen: slices.Contains(abort, id), Senders: p.served, NoOffsets: id != p.source,
 			Ignored: id == p.source && a.asksForIgnored(p.request)})
 	})
 	p.scan = contents[p.source]
@@ -239,15 +233,6 @@ func (a *Adopter) compareCopies(ctx context.Context, p *adoptPlan, topic uint64,
 		}
 	}
 	return nil
-}
-
-// checkTopicKnown refuses a topic whose settings or records an older build in the cluster would
-// not understand.
-func (a *Adopter) checkTopicKnown(ctx context.Context, s *foreigntopics.Content, config map[string]string) error {
-	if fsm.HasGaps(s.Partitions) && !a.view.AwaitFeatureLevel(ctx, fsm.AdoptedGapsLevel) {
-		return fmt.Errorf("%w: it has offset gaps from lockstep leave, and not every node runs a build that can copy them; upgrade the others first", ErrNotAdoptable)
-	}
-	return a.requests.CheckSettingsKnown(ctx, config)
 }
 
 // decide determines what happens to each node's copy. A majority must be able to hold the topic, to store new writes.

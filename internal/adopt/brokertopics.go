@@ -10,7 +10,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"lockstep/fsm"
 	"lockstep/internal/broker"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/foreigntopics"
@@ -40,10 +39,10 @@ type BrokerTopics struct {
 	node    *raftnode.Node
 	view    View
 
-	awaitAll bool                                                      // wait for all founding nodes' brokers; see unlisted
-	tookOver bool                                                      // a founder that has its broker's clients
-	adopt    func(context.Context, AdoptRequest) (*AdoptResult, error) // Adopter.Adopt
-	ignored  func(context.Context, string) []string                    // Config.Ignored
+	awaitAll bool // wait for all founding nodes' brokers; see unlisted
+	tookOver bool // a founder that has its broker's clients
+
+	ignored func(context.Context, string) []string // Config.Ignored
 
 	restoring watch.Value[[]string] // sorted; see restore.go
 	earlier   earlierState
@@ -62,24 +61,19 @@ func NewBrokerTopics(self int32, foreign ForeignTopics, n *raftnode.Node, v View
 type scanQuery struct {
 	Name  string `json:"name,omitempty"`
 	Topic uint64 `json:"topic,omitempty"`
-	// Releases up to 1.3.0 expect these four flags from every requester that is not older than 1.0.0. This release ignores them.
-	CopyIDs      bool `json:"copy_ids,omitempty"`
-	Transactions bool `json:"transactions,omitempty"`
-	Shares       bool `json:"shares,omitempty"`
-	ByGroup      bool `json:"by_group,omitempty"`
 
 	AbortOpen bool `json:"abort_open,omitempty"` // before the topic is read
 	// Senders: include the producer state, because clients are accepted and may retry as soon as the partitions open.
 	Senders bool `json:"senders,omitempty"`
 	// NoOffsets: the requester takes the committed offsets from another broker.
 	NoOffsets bool `json:"no_offsets,omitempty"`
-	// Gaps: the requester's release knows fsm.AdoptedPartition.GapsEnd.
+	// Gaps is always set. Without it, release 1.4.0 refuses a topic with offset gaps.
 	Gaps bool `json:"gaps,omitempty"`
 	// Ignored asks for Content.Ignored.
 	Ignored bool `json:"ignored,omitempty"`
 }
 
-// handleScan reads a topic on the local broker, and sets Problem if the requesting build is too old to adopt it.
+// handleScan reads a topic on the local broker.
 func (b *BrokerTopics) handleScan(ctx context.Context, q scanQuery) (*foreigntopics.Content, error) {
 	if q.AbortOpen {
 		if err := b.foreign.AbortOpen(ctx, q.Name); err != nil {
@@ -90,11 +84,7 @@ func (b *BrokerTopics) handleScan(ctx context.Context, q scanQuery) (*foreigntop
 	if err == nil && broker.HasPermissive(content.Config) { // a node has had the topic, and has not handed it back
 		err = b.earlier.applyTo(ctx, q.Name, content)
 	}
-	switch {
-	case err != nil:
-	case !q.Gaps && fsm.HasGaps(content.Partitions):
-		content.Problem = "has offset gaps from lockstep leave: upgrade all nodes first"
-	case q.Senders && b.tookOver: // producer ids of different brokers collide, so only the founder's are kept
+	if err == nil && q.Senders && b.tookOver { // producer ids of different brokers collide, so only the founder's are kept
 		content.KeepSenders()
 	}
 

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"lockstep/fsm"
-	"lockstep/internal/kafkaconfig/synonyms"
 	"lockstep/internal/replica/foreigntopics"
 	"lockstep/transport"
 )
@@ -18,18 +17,10 @@ const partBytes = 512 << 10
 // submitAdoption enters a topic in the catalog. Large sets of offsets are sent first, in parts. After an error, the next
 // reservation of a topic id discards the parts.
 func (a *Adopter) submitAdoption(ctx context.Context, command fsm.AdoptTopic) error {
-	if err := a.checkDeadLettersKnown(ctx, command.GroupConfigs); err != nil {
-		return err
-	}
 	for _, part := range command.InParts(partBytes) {
 		if _, err := a.submit(ctx, fsm.KindAdoptGroups, part); err != nil {
 			return err
 		}
-	}
-
-	if !a.view.AwaitFeatureLevel(ctx, fsm.DeclaredLevel) {
-		command.Factor = 0
-		command.Config = synonyms.ForKafka4(command.Config)
 	}
 
 	_, err := a.submit(ctx, fsm.KindAdoptTopic, command)

@@ -19,9 +19,6 @@ import (
 // leaveTimeout is how long a node may take for one consumer group or topic.
 const leaveTimeout = 5 * time.Minute
 
-// ownTimeoutLevel is the feature level of the builds that apply leaveTimeout to a peer's request.
-const ownTimeoutLevel = 11
-
 // LeaveReport is the outcome on one node's broker.
 type LeaveReport struct {
 	Groups  int `json:"groups"`  // consumer groups whose offsets the broker now has
@@ -61,7 +58,7 @@ func (a *Adopter) Leave(ctx context.Context, o LeaveRequest) map[int32]LeaveRepo
 		case announced[id] == nil:
 			return LeaveReport{}, errors.New("the node is unreachable: start it")
 		}
-		return a.leaveAt(ctx, id, announced[id].FeatureLevel, o)
+		return peercall.Ask[LeaveReport](ctx, a.node, id, transport.MethodLeave, o) // the peer applies leaveTimeout
 	})
 	for id, err := range errs {
 		reports[id] = LeaveReport{Error: err.Error()}
@@ -112,16 +109,6 @@ func (a *Adopter) noteOpenTransactions(ctx context.Context, r *LeaveReport) {
 	if r.Transactions, err = a.openTransactions(ctx); err != nil {
 		r.Error = cmp.Or(r.Error, err.Error())
 	}
-}
-
-// leaveAt waits for as long as the peer is connected, unless that is too old to time out by itself.
-func (a *Adopter) leaveAt(ctx context.Context, id int32, level int, o LeaveRequest) (LeaveReport, error) {
-	if level < ownTimeoutLevel {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, leaveTimeout)
-		defer cancel()
-	}
-	return peercall.Ask[LeaveReport](ctx, a.node, id, transport.MethodLeave, o)
 }
 
 // handleLeave serves transport.MethodLeave.

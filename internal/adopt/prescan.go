@@ -67,7 +67,7 @@ func (a *Adopter) dropPrescan() int64 {
 // reservation asks for the topic id under which a takeover continues to read a topic. again says that this id was in the way.
 func (a *Adopter) reservation(p *adoptPlan, again bool) fsm.ReserveTopic {
 	r, prescan := fsm.ReserveTopic{Name: p.request.Topic}, p.request.prescan
-	if prescan == nil || a.node.FeatureLevel() < fsm.ChosenTopicLevel {
+	if prescan == nil {
 		return r
 	}
 

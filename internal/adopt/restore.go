@@ -217,9 +217,7 @@ func (a *Adopter) AdoptRestored(ctx context.Context, t Restored) error {
 		LastProducer: t.LastProducer, Adopted: &fsm.Adopted{Sources: []string{cmp.Or(scan.CopyID, foreigntopics.NoCopy)}, Partitions: scan.Partitions, Transactions: scan.Transactions}}
 	command.Factor = t.Factor
 	command.Adopted.Discard = a.unfinishedCopies(ctx, t.Name)
-	if a.node.FeatureLevel() >= fsm.RisingEpochsLevel {
-		command.EpochOffset = t.EpochOffset
-	}
+	command.EpochOffset = t.EpochOffset
 	if a.node.FeatureLevel() >= fsm.FinalEndsLevel {
 		command.RestoredFrom = t.Point
 	}

@@ -68,10 +68,9 @@ func (l *topicLister) note(ctx context.Context, r *ForeignReport) error {
 		waiting = slices.Clone(known.Waiting)
 	}
 	for _, t := range r.Topics {
-		free := t.State == CopyEmpty && upgraded(l.adopter.node)
 		if t.State == CopyDeleted {
 			deleted = append(deleted, t.Name)
-		} else if !free && t.State != CopyAside {
+		} else if t.State != CopyAside {
 			waiting = append(waiting, t.Name)
 		}
 	}
@@ -110,7 +109,7 @@ func wasDeleted(n *raftnode.Node, name string) (deleted bool) {
 // only if it was listed, because some brokers auto-create a topic when it is looked up.
 func (b *BrokerTopics) blocksCreation(t *foreigntopics.ForeignTopic) bool {
 	known, awaited := topicListing(b.node)
-	return !t.Empty() || !upgraded(b.node) && !wasDeleted(b.node, t.Name) && (t.CopyID != "" || awaited || slices.Contains(known.Waiting, t.Name))
+	return !t.Empty() || !wasDeleted(b.node, t.Name) && (t.CopyID != "" || awaited || slices.Contains(known.Waiting, t.Name))
 }
 
 // unlisted names the unreachable nodes for which a new cluster waits, "" if there is none. A founding node that has

@@ -96,7 +96,7 @@ func TestClusterThatFindsForeignObjectsSwitchesFolder(t *testing.T) {
 	before := m.namesIn(testFolder)
 	w.write(plain, nil)
 	p := w.maintain(u).point
-	if r := u.Report(); !strings.HasPrefix(p.Generation.ClusterFolder, testFolder+".copy-") || !slices.Equal(m.namesIn(testFolder), before) || len(r.ForkFindings) != 1 || !strings.Contains(r.Forked, "another cluster has written") {
+	if r := u.Report(); !strings.HasPrefix(p.Generation.ClusterFolder, testFolder+".copy-") || !slices.Equal(m.namesIn(testFolder), before) || len(r.ForkFindings) != 1 || !strings.Contains(r.ForkFindings[0].What, "another cluster has written") {
 		t.Errorf("%s, %+v", p, r)
 	}
 }

@@ -126,15 +126,13 @@ func (k *maintainer) inspectBucket(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 
-	var warnings []string
 	var findings []finding.Finding
 	for _, c := range store.Concerns(ctx, k.u.archive.Store) {
-		warnings = append(warnings, c.String())
 		findings = append(findings, finding.New(finding.BackupStore, "%s: %s", c.What, c.Why).WithNext("%s", c.Next))
 	}
 
 	k.inspectedAt = time.Now()
-	k.u.updateReport(func(r *Report) { r.OfStore, r.StoreFindings = warnings, findings })
+	k.u.updateReport(func(r *Report) { r.StoreFindings = findings })
 }
 
 // recheckDamage clears a damage record if its object is readable again, as after fixing a key or removing a delete marker.

@@ -52,7 +52,6 @@ func (u *Uploader) reportOutcome(o *outcome) {
 		}
 		r.Problem, r.Copying, r.Unstored, r.Others = problem, o.copying, r.Unstored+o.missedOffsets, otherGenerations
 		r.CopySeconds, r.SizeFindings = o.forecast.secondsLeft, sizeWarnings(u.session, o.forecast)
-		_, r.OfSize = finding.Messages(r.SizeFindings)
 		if o.complete {
 			r.CompleteMs, r.Point, r.Incomplete = o.at.UnixMilli(), "", false
 		}
@@ -83,12 +82,12 @@ func (u *Uploader) reportNotes(at time.Time) {
 			r.VerifiedMs = 0
 		}
 		if f := n.Fork; f.PreviousFolder == "" || at.Sub(time.UnixMilli(f.AtMs)) >= u.cfg.Keep {
-			r.Forked, r.ForkFindings = "", nil
+			r.ForkFindings = nil
 		} else if !at.IsZero() {
 			forkFinding := finding.New(finding.BackupStore, "has taken the folder %s, because %s; this cluster no longer writes or deletes in %s",
 				folder, f.Reason, f.PreviousFolder).
 				WithNext("keep the former folder while somebody may need it: lockstep restore --cluster FOLDER reads it").WithPage("docs/operating/backup.md#recovered-and-copied-clusters")
-			r.Forked, r.ForkFindings = forkFinding.What+", and lockstep restore --cluster reads it", []finding.Finding{forkFinding}
+			r.ForkFindings = []finding.Finding{forkFinding}
 		}
 	})
 }
@@ -104,8 +103,8 @@ func (u *Uploader) mergeReports(uploader int32, reports map[int32]Report) {
 		if r.Uploading = uploader == u.cfg.Self; r.Uploading {
 			r.Unreached = ""
 		} else {
-			r.Problem, r.Undeleted, r.Unverified, r.Copying, r.OfStore, r.Others, r.Forked = "", "", "", false, nil, nil, ""
-			r.CopySeconds, r.OfSize = 0, nil
+			r.Problem, r.Undeleted, r.Unverified, r.Copying, r.Others = "", "", "", false, nil
+			r.CopySeconds = 0
 			r.StoreFindings, r.SizeFindings, r.ForkFindings = nil, nil, nil
 		}
 		if other := reports[uploader]; !r.Uploading && other.CompleteMs != 0 {

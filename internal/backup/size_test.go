@@ -83,17 +83,15 @@ func TestFullCopyThatFallsBehindWarns(t *testing.T) {
 			w.advanceTime(10 * time.Minute)
 			u.round(t.Context())
 		}
-		if got := u.Report().OfSize; len(got) != 1 || !strings.Contains(got[0], "no closer") {
-			t.Errorf("while producers are faster: %q", got)
-		}
-		if got := u.Report().SizeFindings; len(got) != 1 || got[0].Kind != finding.BackupFailing || !strings.Contains(got[0].Next, "more than twice") {
+		if got := u.Report().SizeFindings; len(got) != 1 || got[0].Kind != finding.BackupFailing ||
+			!strings.Contains(got[0].What, "no closer") || !strings.Contains(got[0].Next, "more than twice") {
 			t.Errorf("while producers are faster: %+v", got)
 		}
 
 		w.meanwhile = nil
 		w.catchUp(u)
-		if got := u.Report().OfSize; got != nil {
-			t.Errorf("after its end: %q", got)
+		if got := u.Report().SizeFindings; got != nil {
+			t.Errorf("after its end: %+v", got)
 		}
 	})
 }

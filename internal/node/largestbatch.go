@@ -40,17 +40,13 @@ func configuredBatchLimit(cfg configs.Config) batchLimit {
 // clusterBatchLimit exceeds raft.max_entry_bytes only as far as the brokers, given by node, say that they take it. A
 // committed batch that a broker refuses would stop its replica. A broker that has never reported does not count: producers
 // must not fail because a node is down, and its replica continues once its limit is raised.
-func clusterBatchLimit(cfg configs.Config, featureLevel int, brokers map[int32]map[string]string) batchLimit {
+func clusterBatchLimit(cfg configs.Config, brokers map[int32]map[string]string) batchLimit {
 	limit := configuredBatchLimit(cfg)
 	lower := func(bytes configs.Size, advice string) {
 		bytes = max(bytes, cfg.Raft.MaxEntryBytes)
 		if bytes < limit.bytes {
 			limit = batchLimit{bytes, advice}
 		}
-	}
-
-	if featureLevel < fsm.DeclaredLevel {
-		lower(0, "upgrade the other nodes, or set raft.max_entry_bytes on all")
 	}
 
 	for _, id := range slices.Sorted(maps.Keys(brokers)) {
@@ -88,7 +84,7 @@ func (l batchLimit) warnings(topics map[uint64]*fsm.CatalogTopic, byDefault stri
 func (n *Node) batchLimit() batchLimit {
 	brokers := maps.Clone(n.topics.State().Nodes)
 	delete(brokers, n.raft.Witness())
-	return clusterBatchLimit(n.cfg, n.raft.FeatureLevel(), brokers)
+	return clusterBatchLimit(n.cfg, brokers)
 }
 
 func (n *Node) largestBatch() (bytes int, advice string) {

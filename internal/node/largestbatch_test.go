@@ -14,17 +14,15 @@ func TestBatchLimitIsWhatEveryNodeAndBrokerCarries(t *testing.T) {
 
 	for _, c := range []struct {
 		set     string
-		level   int
 		request string // of the second broker
 		bytes   configs.Size
 		advice  string
 	}{
-		{unset, fsm.DeclaredLevel, kafka, 30 * configs.MiB, "raft.max_entry_bytes cannot be higher"},
-		{unset, fsm.DeclaredLevel - 1, kafka, 8 * configs.MiB, "upgrade the other nodes"},
-		{unset, fsm.DeclaredLevel, "", 8 * configs.MiB, "if the broker of node 2"},
-		{unset, fsm.DeclaredLevel, "16777216", 15 * configs.MiB, "socket.request.max.bytes on the broker of node 2"},
-		{"raft.max_entry_bytes=12MiB", fsm.DeclaredLevel - 1, "", 12 * configs.MiB, "raise raft.max_entry_bytes"},
-		{"limits.max_frame_bytes=4MiB", fsm.DeclaredLevel, kafka, 4092 * configs.KiB, "raise limits.max_frame_bytes"},
+		{unset, kafka, 30 * configs.MiB, "raft.max_entry_bytes cannot be higher"},
+		{unset, "", 8 * configs.MiB, "if the broker of node 2"},
+		{unset, "16777216", 15 * configs.MiB, "socket.request.max.bytes on the broker of node 2"},
+		{"raft.max_entry_bytes=12MiB", "", 12 * configs.MiB, "raise raft.max_entry_bytes"},
+		{"limits.max_frame_bytes=4MiB", kafka, 4092 * configs.KiB, "raise limits.max_frame_bytes"},
 	} {
 		cfg, err := configs.Read("", []string{c.set}, nil)
 		if err != nil {
@@ -32,7 +30,7 @@ func TestBatchLimitIsWhatEveryNodeAndBrokerCarries(t *testing.T) {
 		}
 
 		brokers := map[int32]map[string]string{1: {synonyms.RequestBytes: kafka}, 2: {synonyms.RequestBytes: c.request}}
-		if got := clusterBatchLimit(cfg, c.level, brokers); got.bytes != c.bytes || !strings.Contains(got.advice, c.advice) {
+		if got := clusterBatchLimit(cfg, brokers); got.bytes != c.bytes || !strings.Contains(got.advice, c.advice) {
 			t.Errorf("%+v: %+v", c, got)
 		}
 	}

@@ -189,7 +189,7 @@ func (p savedProducer) produceAtLeader(ctx context.Context, b savedBatch) (saved
 	defer cancel()
 	got, err := peercall.Ask[savedOutcome](ctx, p.n.raft, leader, transport.MethodProduceSaved, b)
 	if err != nil {
-		return got, fmt.Errorf("ask its leader, node %d (if that runs an older release, or a record is above 17 MiB, "+
+		return got, fmt.Errorf("ask its leader, node %d (if a record is above 17 MiB, "+
 			"let this node lead with lockstep transfer): %w", leader, err)
 	}
 	return got, nil

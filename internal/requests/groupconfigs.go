@@ -27,10 +27,7 @@ func (rq *Requests) GroupConfigs(ctx context.Context) (all map[string]map[string
 
 // AlterGroupConfig implements proxy.ConsumerGroups.
 func (rq *Requests) AlterGroupConfig(ctx context.Context, group string, set map[string]string, deleted []string) error {
-	switch {
-	case set[groupconfig.DeadLetterTopic] != "" && !rq.view.AwaitFeatureLevel(ctx, fsm.DeadLetterLevel):
-		return proxy.Errorf(kerr.InvalidConfig, "dead-letter topics need every node to be upgraded; lockstep status names their versions")
-	case len(set) > 0 && rq.cfg.GroupSettings().GroupLimitReached && rq.GroupConfig(group).Own == nil:
+	if len(set) > 0 && rq.cfg.GroupSettings().GroupLimitReached && rq.GroupConfig(group).Own == nil {
 		return proxy.Errorf(kerr.PolicyViolation, "the cluster has no room for the configs of another group: delete unused groups and their configs")
 	}
 	_, err := rq.Submit(ctx, fsm.CatalogGroup, fsm.KindAlterGroupConfig,

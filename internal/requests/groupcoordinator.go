@@ -94,12 +94,6 @@ func (rq *Requests) endCoordinator() {
 	}
 }
 
-func (rq *Requests) groupSettings() coordinator.Settings {
-	s := rq.cfg.GroupSettings()
-	s.AllowsStaticStreams = rq.hasLevel(fsm.StaticStreamsLevel)
-	return s
-}
-
 // coordinateIn starts a coordinator for the current leadership if needed, and stops it if leading is nil.
 func (rq *Requests) coordinateIn(ctx context.Context, g *raftnode.Group, leading *raftnode.Leadership) error {
 	if now := rq.coordinator.now.Get(); now != nil && leading != nil && rq.coordinator.term == leading.Term && !watch.Closed(now.Ended()) {
@@ -125,7 +119,7 @@ func (rq *Requests) coordinateIn(ctx context.Context, g *raftnode.Group, leading
 			}
 		}
 	})
-	next, err := coordinator.New(leading.Term, committed, rq.groupSettings, &groupsLog{rq, g, leading.Term}, rq.log)
+	next, err := coordinator.New(leading.Term, committed, rq.cfg.GroupSettings, &groupsLog{rq, g, leading.Term}, rq.log)
 	if err != nil {
 		return err
 	}

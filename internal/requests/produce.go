@@ -54,7 +54,7 @@ const markingFor = 250 * time.Millisecond
 func (ga *groupAppends) marksCertain(now time.Time) bool {
 	m := ga.marking.Load()
 	if rq := ga.requests; m == nil || now.After(m.until) {
-		m = &marking{rq.cfg.AcknowledgeAtCommit && rq.hasLevel(fsm.CertainLevel) && rq.view.MayPromise(ga.group), now.Add(markingFor)}
+		m = &marking{rq.cfg.AcknowledgeAtCommit && rq.hasMinLevel() && rq.view.MayPromise(ga.group), now.Add(markingFor)}
 		ga.marking.Store(m)
 	}
 	return m.on
@@ -151,14 +151,6 @@ func (rq *Requests) append(in *partlog.Transaction, topic *proxy.Topic, partitio
 	if a.responded.Load() { // it may have expired before it was queued
 		g.Withdraw(&a.Batch)
 	}
-}
-
-// hasLevel reports whether the cluster has reached a feature level. It caches the level, which never decreases.
-func (rq *Requests) hasLevel(need int32) bool {
-	if rq.levelSeen.Load() < need {
-		rq.levelSeen.Store(int32(rq.node.FeatureLevel()))
-	}
-	return rq.levelSeen.Load() >= need
 }
 
 // idempotentTimeout is how long an idempotent batch waits for its outcome on a node that lost leadership. The next

@@ -11,10 +11,6 @@ import (
 
 // ReassignTopic implements proxy.Cluster.
 func (rq *Requests) ReassignTopic(ctx context.Context, topic *proxy.Topic, factor int32) error {
-	if !rq.view.AwaitFeatureLevel(ctx, fsm.DeclaredLevel) {
-		return proxy.Errorf(kerr.InvalidReplicaAssignment, "the replication factor can be changed once every node runs a build that knows how: upgrade the others first")
-	}
-
 	if _, err := rq.Submit(ctx, fsm.CatalogGroup, fsm.KindReassignTopic, fsm.ReassignTopic{Topic: topic.ID, Factor: factor}); err != nil {
 		return err
 	}

@@ -1,9 +1,8 @@
 package requests_test
 
 import (
-	"fmt"
+	"maps"
 	"slices"
-	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -46,28 +45,17 @@ func TestReassignmentChangesOnlyWhatIsShown(t *testing.T) {
 	})
 }
 
-func TestDeclarationsWaitForEveryBuild(t *testing.T) {
+func TestConfigsKeepTheNamesThatTheyWereSetWith(t *testing.T) {
 	t.Parallel()
-	for _, level := range []int{fsm.DeclaredLevel - 1, fsm.DeclaredLevel} {
-		synctest.Test(t, func(t *testing.T) {
-			r := clustertest.NewRig(t, func(cfg *clustertest.Config) { cfg.UnknownLevels = fsm.FeatureLevel - level })
-			r.Start(1, 2, 3)
-			m := r.Members[1]
-			r.LevelIs(m, level)
-
-			config := map[string]string{"message.timestamp.difference.max.ms": "5"}
-			if err := m.Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "t", Partitions: 1, Config: config}); err != nil {
-				t.Fatal(err)
-			}
-
-			topic := m.Cluster.View().Topics["t"]
-			older := level < fsm.DeclaredLevel
-			if converted := topic.Config["message.timestamp.after.max.ms"] == "5"; converted != older {
-				t.Errorf("level %d: %v", level, topic.Config)
-			}
-			if err := m.Cluster.ReassignTopic(r.Ctx(), topic, 1); strings.Contains(fmt.Sprint(err), "upgrade the others") != older {
-				t.Errorf("level %d: %v", level, err)
-			}
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.Running(t, nil)
+		m := r.Members[1]
+		config := map[string]string{"message.timestamp.difference.max.ms": "5"}
+		if err := m.Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "t", Partitions: 1, Config: config}); err != nil {
+			t.Fatal(err)
+		}
+		if got := m.Cluster.View().Topics["t"].Config; !maps.Equal(got, config) {
+			t.Errorf("the topic has %v", got)
+		}
+	})
 }

@@ -72,7 +72,6 @@ type View interface {
 	GroupOf(topic uint64, partition int32) *raftnode.Group
 	LeadershipConfirmed() bool
 	MayPromise(g *raftnode.Group) bool
-	AwaitFeatureLevel(ctx context.Context, level int) bool
 	RetentionSettings() monitor.RetentionSettings
 }
 
@@ -80,8 +79,6 @@ type View interface {
 type TopicChecker interface {
 	// CheckName refuses a name under which a broker holds a topic, or may hold one.
 	CheckName(ctx context.Context, name string) *proxy.KafkaError
-	// AdoptEmpty adopts a broker's empty topic whose name CheckName allows, and reports whether it did.
-	AdoptEmpty(ctx context.Context, name string) (bool, error)
 	// Obstacle returns the error of a broker that permanently rejects the topic, nil if none does.
 	Obstacle(ctx context.Context, spec proxy.TopicSpec) *proxy.KafkaError
 }
@@ -102,7 +99,7 @@ type Requests struct {
 	stages       stages
 	producerIDs  producerIDs
 	appends      map[uint32]*groupAppends // by group
-	levelSeen    atomic.Int32             // see hasLevel
+	minLevelSeen atomic.Bool              // see hasMinLevel
 	catalogCheck *sharedCheck
 	leaderChecks map[uint32]*sharedCheck // by group; fixed after Open
 	coordinator  groupCoordinator

@@ -9,8 +9,6 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/cluster/monitor"
-	"lockstep/internal/kafkaconfig"
-	"lockstep/internal/kafkaconfig/synonyms"
 	"lockstep/proxy"
 )
 
@@ -33,10 +31,6 @@ func (rq *Requests) AlterTopicConfig(ctx context.Context, name string, change fu
 		if err != nil {
 			return err
 		}
-		if err := rq.CheckSettingsKnown(ctx, config); err != nil {
-			return err
-		}
-		config = rq.knownToAll(ctx, config)
 		if maps.Equal(config, t.Config) {
 			return rq.awaitConfigured(ctx, t.ID, t.Revision)
 		}
@@ -57,24 +51,6 @@ func (rq *Requests) AlterTopicConfig(ctx context.Context, name string, change fu
 			return errClosing
 		}
 	}
-}
-
-// knownToAll returns a topic's configs under names that every node obeys.
-func (rq *Requests) knownToAll(ctx context.Context, config map[string]string) map[string]string {
-	converted := synonyms.ForKafka4(config)
-	if maps.Equal(converted, config) || rq.view.AwaitFeatureLevel(ctx, fsm.DeclaredLevel) {
-		return config
-	}
-	return converted
-}
-
-// CheckSettingsKnown refuses settings that an older build in the cluster would ignore when it
-// leads partitions.
-func (rq *Requests) CheckSettingsKnown(ctx context.Context, config map[string]string) error {
-	if config[kafkaconfig.DeadLetterEnable] == "" || rq.view.AwaitFeatureLevel(ctx, fsm.DeadLetterLevel) {
-		return nil
-	}
-	return proxy.Errorf(kerr.InvalidConfig, "%s is possible once every node runs a build that knows it: upgrade the others first", kafkaconfig.DeadLetterEnable)
 }
 
 // awaitConfigured waits until the topic's Raft groups and the metadata that clients see have the given config revision.

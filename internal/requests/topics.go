@@ -90,15 +90,7 @@ func (rq *Requests) CreateTopic(ctx context.Context, spec proxy.TopicSpec) error
 	if err := rq.validateWithBrokers(ctx, spec); err != nil {
 		return err
 	}
-	if spec.Auto && rq.topics != nil {
-		if adopted, err := rq.topics.AdoptEmpty(ctx, spec.Name); adopted || err != nil {
-			return err
-		}
-	}
-	if err := rq.CheckSettingsKnown(ctx, spec.Config); err != nil {
-		return err
-	}
-	t := fsm.CreateTopic{Name: spec.Name, Partitions: spec.Partitions, Replicas: spec.Replicas, Groups: rq.cfg.Groups, Config: rq.knownToAll(ctx, spec.Config)}
+	t := fsm.CreateTopic{Name: spec.Name, Partitions: spec.Partitions, Replicas: spec.Replicas, Groups: rq.cfg.Groups, Config: spec.Config}
 	r, err := rq.Submit(ctx, fsm.CatalogGroup, fsm.KindCreateTopic, t)
 	if err != nil {
 		return err

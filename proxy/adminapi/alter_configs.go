@@ -272,7 +272,6 @@ func (c *configChange) changed(config map[string]string, edits []proxy.SettingEd
 	if c.replace {
 		config = c.r.Settings.Undeclared(config)
 	}
-	topicsettings.ForgetDifference(config, edits)
 	for _, e := range edits {
 		if p := c.r.Settings.Edit(config, e); p != nil {
 			return nil, p

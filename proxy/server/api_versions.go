@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/kafkawire"
-	"lockstep/proxy"
 	"lockstep/proxy/client"
 )
 
@@ -39,21 +38,14 @@ func apiVersions(r *request, req *kmsg.ApiVersionsRequest) (kmsg.Response, error
 			resp.FinalizedFeatures = append(resp.FinalizedFeatures, kmsg.ApiVersionsResponseFinalizedFeature{Name: name, MinVersionLevel: level, MaxVersionLevel: level})
 		}
 	}
-	on := map[bool]int16{true: 1}
 	add("group.version", 1)
 	if v.MetadataVersion > 0 {
 		add("metadata.version", v.MetadataVersion)
 	}
-	add("share.version", 1+on[mayHaveLevel(v, kafkawire.DeadLetterLevel)])
+	add("share.version", 2) // with dead-letter topics
 	add("streams.version", 1)
 	add("transaction.version", 1)
 	return resp, nil
-}
-
-// mayHaveLevel reports whether the cluster has reached a feature level. A node that has just started assumes so, unless it knows of
-// a node that lacks the level. Clients keep the response, and librdkafka would fail permanently if an API were missing from it.
-func mayHaveLevel(v *proxy.View, level int) bool {
-	return v.FeatureLevel >= level || v.Starting != "" && (v.OlderNodeLevel == 0 || v.OlderNodeLevel >= level)
 }
 
 // newestFeatures is above any broker's FinalizedFeaturesEpoch. Java keeps the features with the highest epoch that it has seen,
@@ -72,14 +64,10 @@ func (r *request) unsupportedAPIVersions() error {
 // offered returns the APIs and versions that can be served now.
 func (s *Server) offered() []kafkawire.API {
 	served := kafkawire.Served()
-	byID := mayHaveLevel(s.cluster.View(), kafkawire.ConsumeByIDLevel)
 	for i := range served {
-		if !byID { // some clients ask one node for its versions, and use them with an older one
-			served[i] = served[i].ByName()
-		}
 		switch kmsg.Key(served[i].Key) {
 		case kmsg.Fetch:
-			served[i].NeedsNoBroker = byID // the node translates to the broker's version
+			served[i].NeedsNoBroker = true // the node translates to the broker's version
 		case kmsg.OffsetCommit, kmsg.OffsetFetch:
 			served[i].NeedsNoBroker = true // members of the consumer protocol need version 9, which a broker may lack
 		}

@@ -36,7 +36,7 @@ func TestEveryServedAPIHasAHandler(t *testing.T) {
 // TestAPIVersions in every version, and above.
 func TestAPIVersions(t *testing.T) {
 	f := newFixture(t, nil)
-	f.cluster.update(func(v *proxy.View) { v.FeatureLevel, v.MetadataVersion = kafkawire.DeadLetterLevel-1, 21 })
+	f.cluster.update(func(v *proxy.View) { v.MetadataVersion = 21 })
 	c := f.dial()
 	for version := int16(0); version <= 4; version++ {
 		req := kmsg.NewPtrApiVersionsRequest()
@@ -46,7 +46,7 @@ func TestAPIVersions(t *testing.T) {
 		for _, f := range resp.FinalizedFeatures {
 			features += fmt.Sprint(f.Name, "=", f.MaxVersionLevel, " ")
 		}
-		if version >= 3 && (features != "group.version=1 metadata.version=21 share.version=1 streams.version=1 transaction.version=1 " || len(resp.SupportedFeatures) != 5) {
+		if version >= 3 && (features != "group.version=1 metadata.version=21 share.version=2 streams.version=1 transaction.version=1 " || len(resp.SupportedFeatures) != 5) {
 			t.Errorf("v%d: finalized %s, supported %v", version, features, resp.SupportedFeatures)
 		}
 		if resp.ErrorCode != 0 || len(resp.ApiKeys) != len(kafkawire.Served()) {
@@ -76,7 +76,6 @@ func TestAPIVersionsFollowTheBrokers(t *testing.T) {
 	f := newFixture(t, func(c *Config) {
 		c.BrokerVersions = func() []kmsg.ApiVersionsResponseApiKey { return <-offer }
 	})
-	f.cluster.update(func(v *proxy.View) { v.FeatureLevel = kafkawire.ConsumeByIDLevel - 1 })
 	c := f.dial()
 	ask := func(rows []kmsg.ApiVersionsResponseApiKey, key int16) (int16, bool) {
 		offer <- rows
@@ -90,12 +89,15 @@ func TestAPIVersionsFollowTheBrokers(t *testing.T) {
 		return resp.ApiKeys[i].MaxVersion, true
 	}
 	fetch := int16(kmsg.Fetch)
-	if most, ok := ask(nil, fetch); !ok || most != 12 {
+	if most, ok := ask(nil, fetch); !ok || most != 18 {
 		t.Errorf("no broker known: Fetch up to %d, %t", most, ok)
 	}
 	older := []kmsg.ApiVersionsResponseApiKey{{ApiKey: fetch, MinVersion: 0, MaxVersion: 10}}
-	if most, ok := ask(older, fetch); !ok || most != 10 {
-		t.Errorf("older broker: Fetch up to %d, %t", most, ok)
+	if most, ok := ask(older, fetch); !ok || most != 18 {
+		t.Errorf("the node translates for an older broker: Fetch up to %d, %t", most, ok)
+	}
+	if most, ok := ask([]kmsg.ApiVersionsResponseApiKey{{ApiKey: int16(kmsg.ListOffsets), MaxVersion: 5}}, int16(kmsg.ListOffsets)); !ok || most != 5 {
+		t.Errorf("older broker: ListOffsets up to %d, %t", most, ok)
 	}
 	if most, ok := ask(older, int16(kmsg.ListGroups)); ok {
 		t.Errorf("a broker without ListGroups: offered up to %d", most)
@@ -104,18 +106,8 @@ func TestAPIVersionsFollowTheBrokers(t *testing.T) {
 		t.Errorf("Metadata needs no broker: up to %d, %t", most, ok)
 	}
 	for _, key := range []kmsg.Key{kmsg.OffsetCommit, kmsg.OffsetFetch} {
-		for _, tc := range []struct {
-			starting string
-			level    int
-			want     int16
-		}{
-			{"", 10, 9},
-			{"it has just started", 0, 10}, // the client keeps this response
-		} {
-			f.cluster.update(func(v *proxy.View) { v.Starting, v.FeatureLevel = tc.starting, tc.level })
-			if most, _ := ask([]kmsg.ApiVersionsResponseApiKey{{ApiKey: int16(key), MaxVersion: 8}}, int16(key)); most != tc.want {
-				t.Errorf("%s, %+v: up to %d", key.Name(), tc, most)
-			}
+		if most, _ := ask([]kmsg.ApiVersionsResponseApiKey{{ApiKey: int16(key), MaxVersion: 8}}, int16(key)); most != 10 {
+			t.Errorf("%s: up to %d", key.Name(), most)
 		}
 	}
 }

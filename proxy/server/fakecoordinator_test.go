@@ -57,7 +57,6 @@ func coordinateAt(tb testing.TB, cluster *fakeCluster) *fakeCatalog {
 		tb.Fatal(err)
 	}
 	tb.Cleanup(c.Close)
-	cluster.update(func(v *proxy.View) { v.FeatureLevel = fsm.FeatureLevel })
 	cluster.behave(func() { cluster.catalog = c })
 	return c
 }

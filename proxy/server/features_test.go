@@ -13,7 +13,7 @@ import (
 // The doctor compares a broker's features with kafkawire.ServedFeatures.
 func TestServedFeaturesAreFinalized(t *testing.T) {
 	f := newFixture(t, nil)
-	f.cluster.update(func(v *proxy.View) { v.FeatureLevel, v.MetadataVersion = 1<<20, 0 })
+	f.cluster.update(func(v *proxy.View) { v.MetadataVersion = 0 })
 
 	req := &kmsg.ApiVersionsRequest{ClientSoftwareName: "test", ClientSoftwareVersion: "1"}
 	got := make(map[string]int16)

@@ -309,30 +309,3 @@ func TestOffsetsByID(t *testing.T) {
 		t.Errorf("%q, want %q", got, want)
 	}
 }
-
-// Some clients ask one node for its versions, and use them with all.
-func TestIDsAreOfferedOnceEveryNodeServesThem(t *testing.T) {
-	f := newFixture(t, brokersOfferFetch(11))
-	const level = kafkawire.ConsumeByIDLevel
-	for _, tc := range []struct {
-		view proxy.View
-		want string
-	}{
-		{proxy.View{FeatureLevel: level, CatalogReady: true}, "[18 10 10]"},
-		{proxy.View{FeatureLevel: level - 1, CatalogReady: true}, "[11 9 9]"},
-		{proxy.View{FeatureLevel: level - 1}, "[11 9 9]"}, // during an election
-		{proxy.View{Starting: "it has just started", OlderNodeLevel: level - 1}, "[11 9 9]"},
-		{proxy.View{Starting: "it has just started", OlderNodeLevel: level}, "[18 10 10]"},
-	} {
-		f.cluster.update(func(v *proxy.View) { *v = tc.view })
-		var newest []int16
-		for _, api := range f.srv.offered() {
-			if api.Key == int16(kmsg.Fetch) || api.Key == int16(kmsg.OffsetCommit) || api.Key == int16(kmsg.OffsetFetch) {
-				newest = append(newest, api.Max)
-			}
-		}
-		if got := fmt.Sprint(newest); got != tc.want {
-			t.Errorf("the newest versions are %s with %+v", got, tc)
-		}
-	}
-}

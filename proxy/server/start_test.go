@@ -13,7 +13,7 @@ import (
 // Clients keep a connection's ApiVersions, so a new cluster offers what it will serve once it has its feature level.
 func TestStartingNodeOffersEveryAPI(t *testing.T) {
 	f := newFixture(t, nil)
-	f.cluster.update(func(v *proxy.View) { v.FeatureLevel, v.Starting = 0, "it has no feature level" })
+	f.cluster.update(func(v *proxy.View) { v.Starting = "it has no feature level" })
 
 	offered := f.srv.offered()
 	for i, api := range kafkawire.Served() {

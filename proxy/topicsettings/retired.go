@@ -3,10 +3,8 @@ package topicsettings
 import (
 	"math"
 	"regexp"
-	"slices"
 
 	"lockstep/internal/kafkaconfig"
-	"lockstep/proxy"
 )
 
 // retired are the topic settings that Kafka 4 removed, with Kafka 3's parsers. Topics keep them, so that existing applications
@@ -31,21 +29,6 @@ func release(v string) (string, string) {
 		return "", "must be a release of Kafka, such as 2.8"
 	}
 	return v, ""
-}
-
-// ForgetDifference runs before edits. If one sets or deletes message.timestamp.difference.max.ms, it removes the before and after
-// limits that an older build converted it to, which it recognizes by their being equal.
-func ForgetDifference(config map[string]string, edits []proxy.SettingEdit) {
-	if _, kept := config[kafkaconfig.TimestampDifferenceMaxMs]; kept {
-		return
-	}
-	if !slices.ContainsFunc(edits, func(e proxy.SettingEdit) bool { return e.Name == kafkaconfig.TimestampDifferenceMaxMs }) {
-		return
-	}
-	if config[kafkaconfig.TimestampAfterMaxMs] == config[kafkaconfig.TimestampBeforeMaxMs] {
-		delete(config, kafkaconfig.TimestampAfterMaxMs)
-		delete(config, kafkaconfig.TimestampBeforeMaxMs)
-	}
 }
 
 // differenceFor returns a topic's old timestamp limit if it applies to a setting. As in Kafka 3.6, it replaces each

@@ -70,7 +70,6 @@ func (inv *Inventory) gather(ctx context.Context) *facts {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 
-	// Older nodes serve the backup's call for log ends too.
 	leaders := backup.Live{Self: inv.cfg.Self, Node: node, Monitor: monitor, SharePartitions: inv.cfg.SharePartitions}
 	var asking sync.WaitGroup
 	asking.Go(func() { f.logs, _ = leaders.Logs(ctx) }) // a warning counts the logs that are missing

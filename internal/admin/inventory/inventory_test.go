@@ -145,13 +145,6 @@ func TestEveryNodeAnswersWhileTheClusterFails(t *testing.T) {
 	})
 }
 
-func TestBesideOlderNodes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := start(clustertest.NewRig(t, nil), 1, 2)
-		c.shows(3, billing, "size_bytes:900", "node 1 reports no sizes, rates or group states until it is upgraded")
-	})
-}
-
 func TestAtAWitness(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.NewRig(t, nil)

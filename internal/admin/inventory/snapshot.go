@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/transport"
 )
 
 // ErrNotFound is returned for a topic or a group that is known not to exist.
@@ -81,8 +80,6 @@ func (s *Snapshot) warnings() (all []string) {
 	for _, id := range slices.Sorted(maps.Keys(s.reports)) {
 		r := s.reports[id]
 		switch {
-		case errors.Is(r.err, transport.ErrUnknownMethod):
-			all = append(all, fmt.Sprintf("node %d reports no sizes, rates or group states until it is upgraded", id))
 		case r.err != nil:
 			all = append(all, fmt.Sprintf("node %d reports no sizes, rates or group states: %v", id, r.err))
 		case r.Broker.Error != "":

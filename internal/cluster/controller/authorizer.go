@@ -3,7 +3,6 @@ package controller
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -19,10 +18,6 @@ import (
 // reviewAuthorizer updates the catalog's authorizer state to reflect which brokers have an authorizer. Only the catalog's leader
 // calls it.
 func (c *Controller) reviewAuthorizer(ctx context.Context) {
-	if c.node.FeatureLevel() < fsm.AuthorizerLevel {
-		return
-	}
-
 	from := c.node.Authorizer()
 	to := c.nextAuthorizer(from, c.view.Known())
 	if to == from {
@@ -76,9 +71,6 @@ func (c *Controller) ChangeAuthorizer(ctx context.Context, to fsm.Authorizer) (w
 	defer cancel()
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return nil, fmt.Errorf("this needs a majority of the nodes: %w", err)
-	}
-	if c.node.FeatureLevel() < fsm.AuthorizerLevel {
-		return nil, errors.New("the cluster cannot have a required authorizer yet: upgrade every node, and make sure that all nodes run at the same time")
 	}
 
 	from := c.node.Authorizer()

@@ -9,7 +9,6 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/cluster/monitor"
-	"lockstep/internal/replica/apply"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -90,40 +89,5 @@ func TestAuthorizerChangesNodeByNode(t *testing.T) {
 		}
 		setAuthorizers(r)
 		expectAuthorizer(t, r, fsm.AuthorizerNone, true, "")
-	})
-}
-
-// An upgrade closes a node only once the others can serve its partitions.
-func TestUpgradeWithMixedAuthorizers(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		unknown := fsm.FeatureLevel - fsm.AuthorizerLevel + 1 // of node 3; only changed while that is stopped
-		r := clustertest.Running(t, func(c *clustertest.Config) {
-			if c.Self == 3 {
-				c.UnknownLevels = unknown
-			}
-		})
-		topic := r.Create(r.Members[1], "t", 1)
-		othersLack := func(partitions ...apply.PartitionStatus) {
-			for _, id := range []int32{1, 2} {
-				a := r.Members[id].Applier
-				a.Edit(func() { a.Trouble[clustertest.TopicGroup(topic, 0)] = partitions })
-			}
-		}
-		setAuthorizers(r, 1, 2)
-		expectAuthorizer(t, r, fsm.AuthorizerNone, true, "everything through node 3")
-
-		othersLack(apply.PartitionStatus{Topic: "t", TopicID: topic.ID, State: string(apply.StateCopying)})
-		r.Stop(3)
-		unknown = 0
-		r.Start(3)
-		r.LevelIs(r.Members[1], fsm.FeatureLevel)
-		setAuthorizers(r, 1, 2)
-		expectAuthorizer(t, r, fsm.AuthorizerNone, false, "everything through node 3")
-
-		othersLack()
-		setAuthorizers(r, 1, 2)
-		expectAuthorizer(t, r, fsm.AuthorizerRequired, false, "node 3 serves no client")
-		r.Sees(r.Members[1], "a leader", func(s *monitor.Published) bool { return s.Unserved() == 0 })
 	})
 }

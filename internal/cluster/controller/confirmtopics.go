@@ -21,9 +21,6 @@ import (
 // Yet a live majority must be able to complete a change. A majority that needs a copy therefore suffices only if all other voters
 // have the change too, except those that are absent. The leader is asked like any other voter, because its catalog may be the copy.
 
-// confirmTopicsLevel is the feature level from which every member serves transport.MethodConfirmTopics.
-const confirmTopicsLevel = 12
-
 // topicChanges is the request of transport.MethodConfirmTopics. The response lists the ids of the confirmed topics.
 type topicChanges struct {
 	Index  uint64        `json:"index"` // the catalog index at which the leader read the changes
@@ -38,8 +35,7 @@ type topicChange struct {
 	Groups   []uint32          `json:"groups"`
 	Revision uint64            `json:"revision,omitempty"`
 	Config   map[string]string `json:"config,omitempty"`
-	// After is the highest index of a snapshot whose unconfirmed copy may confirm the change. Release 1.3.0 sends an index from
-	// before the change. Later releases send 0 or math.MaxUint64.
+	// After is the highest index of a snapshot whose unconfirmed copy may confirm the change. It is 0 or math.MaxUint64.
 	After uint64 `json:"after,omitempty"`
 }
 
@@ -98,7 +94,7 @@ type confirmation struct {
 // have not confirmed it. It returns as soon as every change is confirmed, so an unreachable voter causes no delay.
 func (c *Controller) unconfirmedTopics(ctx context.Context, index uint64, topics []*fsm.CatalogTopic) map[uint64][]int32 {
 	voters := slices.Sorted(slices.Values(c.node.Catalog().Voters()))
-	if slices.Equal(voters, []int32{c.cfg.Self}) || c.node.FeatureLevel() < confirmTopicsLevel {
+	if slices.Equal(voters, []int32{c.cfg.Self}) {
 		return nil
 	}
 

@@ -74,7 +74,6 @@ type Applier interface {
 
 	Damaged() []apply.Damage
 	Verify(ctx context.Context, req repair.VerifyRequest) repair.VerifyResponse
-	Verified(ctx context.Context, topic uint64) []repair.PartitionProof
 	Dispensable(ctx context.Context, topic uint64) []int32
 	OnlyHere(ctx context.Context, tp fsm.TP) (*repair.Offsets, error)
 	QuarantineConflicts(topic string) (id uint64, yielded bool)
@@ -150,7 +149,6 @@ func New(cfg Config, n *raftnode.Node, a Applier, v View, requests Proposer) *Co
 func (c *Controller) peerHandlers() map[uint8]transport.Handler {
 	return map[uint8]transport.Handler{
 		transport.MethodBatchStatus:  peercall.HandlerFrom("a request for a batch's status", c.handleBatchStatus),
-		transport.MethodVerified:     peercall.Handler("a request for a proof", c.handleVerified),
 		transport.MethodVerify:       peercall.Handler("a request to verify replicas", c.handleVerify),
 		transport.MethodLastReplicas: peercall.Handler("a request about incomplete replicas", c.handleLastReplicas),
 		transport.MethodTransfer:     peercall.Handler("a request to transfer leadership", c.handleTransfer),

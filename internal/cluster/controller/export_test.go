@@ -25,7 +25,7 @@ type (
 // Handlers are the handlers of peer calls.
 func (c *Controller) Handlers() []transport.Handler {
 	h := c.peerHandlers()
-	return []transport.Handler{h[transport.MethodBatchStatus], h[transport.MethodVerified], h[transport.MethodTransfer], h[transport.MethodLastReplicas],
+	return []transport.Handler{h[transport.MethodBatchStatus], h[transport.MethodTransfer], h[transport.MethodLastReplicas],
 		h[transport.MethodVerify]}
 }
 

@@ -1,23 +1,19 @@
 package controller_test
 
 import (
-	"errors"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 
 	"github.com/hashicorp/go-hclog"
-	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
-	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/testkit/clustertest"
-	"lockstep/proxy"
 	"lockstep/transport"
 )
 
@@ -81,11 +77,6 @@ func TestMixedBuildsKeepTheFeatureLevel(t *testing.T) {
 			r.Until("everybody is heard of", func() bool { return len(m.Cluster.Announcements()) == 3 })
 		}
 		stays("runs an older build")
-		deadLetters := proxy.TopicSpec{Name: "dead-letters", Partitions: 1, Config: map[string]string{kafkaconfig.DeadLetterEnable: "true"}}
-		err := r.Members[1].Cluster.CreateTopic(r.Ctx(), deadLetters)
-		if ke, ok := errors.AsType[*proxy.KafkaError](err); !ok || ke.Code != kerr.InvalidConfig.Code {
-			t.Errorf("a dead-letter topic beside an older build: %v", err)
-		}
 		r.Stop(3)
 		awaitDown(r, r.Members[1], 3)
 		awaitDown(r, r.Members[2], 3)
@@ -94,9 +85,6 @@ func TestMixedBuildsKeepTheFeatureLevel(t *testing.T) {
 		r.Start(3)
 		for _, m := range r.Members {
 			r.LevelIs(m, fsm.FeatureLevel)
-		}
-		if err := r.Members[1].Cluster.CreateTopic(r.Ctx(), deadLetters); err != nil {
-			t.Error(err)
 		}
 	})
 }
@@ -114,7 +102,7 @@ func TestALateFounderDoesNotDelayTheFeatureLevel(t *testing.T) {
 	})
 }
 
-// A cluster of a release before 1.0.0 is started with this release, and one member stays down. The others serve nothing and say
+// A cluster of a release before 1.4.0 is started with this release, and one member stays down. The others serve nothing and say
 // why, until they raise the level without that member. Higher levels wait for it.
 func TestOldClusterIsServedWithoutAMemberThatIsDown(t *testing.T) {
 	t.Parallel()
@@ -124,7 +112,7 @@ func TestOldClusterIsServedWithoutAMemberThatIsDown(t *testing.T) {
 			r.Start(1, 2)
 			one := r.Members[1]
 			r.Reports(one, "why no client is served", func(s status.Cluster) bool {
-				return strings.Contains(strings.Join(s.Problems, "\n"), "no client is served until the cluster has feature level 10: node 3 is down")
+				return strings.Contains(strings.Join(s.Problems, "\n"), "no client is served until the cluster has feature level 13: node 3 is down")
 			})
 			if clients := new(one.Cluster.Status()).Summary().Clients; clients.Verdict != "NOT SERVED" {
 				t.Errorf("level %d: status says %+v about clients", level, clients)
@@ -154,7 +142,7 @@ func TestOldClusterIsServedWithoutAMemberThatIsDown(t *testing.T) {
 	}
 }
 
-// A member of a cluster before 1.0.0 is lost during the full stop. Once it is being replaced, it holds no level back.
+// A member of a cluster before 1.4.0 is lost during the full stop. Once it is being replaced, it holds no level back.
 func TestLostMemberOfAnOldClusterIsReplaced(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -169,7 +157,7 @@ func TestLostMemberOfAnOldClusterIsReplaced(t *testing.T) {
 	})
 }
 
-// Only one node of a cluster before 1.0.0 survives, and this release recovers it.
+// Only one node of a cluster before 1.4.0 survives, and this release recovers it.
 func TestOldClusterIsRecovered(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -191,23 +179,23 @@ func TestOldClusterIsRecovered(t *testing.T) {
 	})
 }
 
-// The first node of a cluster before 1.0.0 is upgraded alone. Its status must not advise a recovery, and names both ways forward.
-func TestStatusBesideNodesBeforeTheFirstStableRelease(t *testing.T) {
+// The first node of a cluster before 1.4.0 is upgraded alone. Its status must not advise a recovery, and names both ways forward.
+func TestStatusBesideNodesBeforeThePreviousRelease(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.StoppedAtLevel(t, fsm.MinServingLevel-1, nil)
 		r.Start(1)
 		one := r.Members[1]
 		for _, id := range []int32{2, 3} {
-			if one.Node.Admit(transport.Hello{NodeID: id}, false) == nil {
+			if one.Node.Admit(transport.Hello{NodeID: id, Version: "1.3.0"}, false) == nil {
 				t.Errorf("node %d is admitted", id)
 			}
 		}
 
 		findings := one.Cluster.Status().Findings
 		first := findings[0]
-		if first.Kind != finding.OldRelease || !strings.Contains(first.What, "node 2 runs a release before 1.0.0") ||
-			!strings.Contains(first.Next, "1.3.0") || !strings.Contains(first.Next, "stop all nodes") {
+		if first.Kind != finding.OldRelease || !strings.Contains(first.What, `node 2 has version "1.3.0"`) ||
+			!strings.Contains(first.Next, "1.4.0 first") || !strings.Contains(first.Next, "stop all nodes") {
 			t.Errorf("the first finding is %+v", first)
 		}
 		if slices.ContainsFunc(findings, func(f finding.Finding) bool { return f.Kind == finding.NoMajority }) {

@@ -272,16 +272,3 @@ func TestFiveNodesFromOne(t *testing.T) {
 		r.awaitVoters(2, 3, 4, 5)
 	})
 }
-
-// Below the level the catalog lets one node in at a time, so the second node must not wait for the third.
-func TestOlderClusterGrowsOneNodeAtATime(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		older := func(cfg *clustertest.Config) { cfg.UnknownLevels = fsm.FeatureLevel - fsm.JoinPairLevel + 1 }
-		r := newGrowingRig(clustertest.NewRig(t, older), 2, 3)
-		r.Start(2)
-		r.awaitVoters(2)
-		r.Start(3)
-		r.awaitVoters(3)
-	})
-}

@@ -111,7 +111,7 @@ func (c *Controller) fetchSalvages(ctx context.Context, a *monitor.Announcement,
 	return parts
 }
 
-// announcedSalvages is fetchSalvages for an older or unreachable node. An announcement lists only some partitions.
+// announcedSalvages is fetchSalvages for an unreachable node. An announcement lists only some partitions.
 func announcedSalvages(a *monitor.Announcement) map[fsm.TP]repair.Salvage {
 	parts := make(map[fsm.TP]repair.Salvage)
 	for i := range a.Groups {

@@ -12,9 +12,9 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// Below confirmTopicsLevel, a leader whose catalog had diverged could close a topic that the majority's catalog still has. All
-// nodes then agree on a state that serves no client, so comparing the nodes does not reveal the problem. Instead, each Raft
-// group's leader checks its partitions against the catalog.
+// A state that was stored below feature level 12 may lack the partitions of a topic, because a leader whose catalog had diverged
+// could close them. All nodes then agree on a state that serves no client, so comparing the nodes does not reveal the problem.
+// Instead, each Raft group's leader checks its partitions against the catalog.
 
 const missingPartitionsEvery = 2 * time.Second
 

@@ -178,8 +178,3 @@ func (r *rebuilder) localPartitions(topic uint64) ([]localPartition, error) {
 func (r *rebuilder) handleVerify(ctx context.Context, req repair.VerifyRequest) (repair.VerifyResponse, error) {
 	return r.applier.Verify(ctx, req), nil
 }
-
-// handleVerified serves transport.MethodVerified.
-func (r *rebuilder) handleVerified(ctx context.Context, topic uint64) ([]repair.PartitionProof, error) {
-	return r.applier.Verified(ctx, topic), nil
-}

@@ -30,7 +30,7 @@ func (b *balancer) succession(g *raftnode.Group, announced map[int32]*monitor.An
 }
 
 // candidate describes a node as a possible successor, based on the announcements. The peers' view of its back-off counts too,
-// because a node that runs an older build or has just started may not know that it should back off.
+// because a node that has just started may not know that it should back off.
 func candidate(id int32, group uint32, announced map[int32]*monitor.Announcement) fitness.Candidate {
 	c := fitness.Candidate{ID: id, Node: announced[id].Fitness(), Replica: announced[id].Replica(group)}
 	c.Replica.BackingOff = c.Replica.BackingOff || monitor.LossesOf(id, announced).BackoffSeconds > 0

@@ -3,7 +3,6 @@ package controller
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"lockstep/fsm"
@@ -128,30 +127,7 @@ func (l *links) callVerify(ctx context.Context, id int32, req repair.VerifyReque
 	if id == l.cfg.Self {
 		return l.applier.Verify(ctx, req), context.Cause(ctx)
 	}
-	return askToVerify(ctx, l.node, id, req)
-}
-
-// askToVerify sends the request to a peer. A peer that runs an older build reads a whole topic before it responds, at its scrub's
-// rate.
-func askToVerify(ctx context.Context, peers peercall.Caller, id int32, req repair.VerifyRequest) (repair.VerifyResponse, error) {
-	response, err := peercall.Ask[repair.VerifyResponse](ctx, peers, id, transport.MethodVerify, req)
-	if !errors.Is(err, transport.ErrUnknownMethod) {
-		return response, err
-	}
-
-	response.Proofs = make(map[uint64][]repair.PartitionProof)
-	for _, l := range req.Logs {
-		topic := l.TP.Topic
-		if _, asked := response.Proofs[topic]; asked {
-			continue
-		}
-
-		response.Proofs[topic], err = peercall.Ask[[]repair.PartitionProof](ctx, peers, id, transport.MethodVerified, topic)
-		if err != nil {
-			return response, fmt.Errorf("it runs an older build: %w", err)
-		}
-	}
-	return response, nil
+	return peercall.Ask[repair.VerifyResponse](ctx, l.node, id, transport.MethodVerify, req)
 }
 
 func (l *links) scrubbedBytes(id int32) uint64 {

@@ -2,8 +2,6 @@ package controller
 
 import (
 	"context"
-	"encoding/json"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,7 +9,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/internal/replica/repair"
-	"lockstep/transport"
 )
 
 func TestVerificationEndsOnlyWithoutProgress(t *testing.T) {
@@ -46,27 +43,6 @@ func TestVerificationEndsOnlyWithoutProgress(t *testing.T) {
 				t.Errorf("%s: %v after %s", name, got, took)
 			}
 		})
-	}
-}
-
-// olderPeer knows only transport.MethodVerified.
-type olderPeer struct{ asked []string }
-
-func (p *olderPeer) Call(_ context.Context, _ int32, method uint8, payload []byte) ([]byte, error) {
-	if method != transport.MethodVerified {
-		return nil, transport.ErrUnknownMethod
-	}
-	p.asked = append(p.asked, string(payload))
-	return json.Marshal([]repair.PartitionProof{{Partition: 0, Ready: true}, {Partition: 1, Ready: true}})
-}
-
-func TestVerificationByAnOlderBuild(t *testing.T) {
-	all := []localPartition{{topic: 7}, {topic: 7, number: 1}, {topic: 8}}
-	var peer olderPeer
-	response, err := askToVerify(t.Context(), &peer, 2, verification{}.request(all))
-
-	if _, open, _ := judgeResponse(response, all); err != nil || len(open) > 0 || strings.Join(peer.asked, " ") != "7 8" {
-		t.Errorf("asked for %q, %d partitions without a result: %v", peer.asked, len(open), err)
 	}
 }
 

@@ -160,7 +160,7 @@ func (g *group) hashIfIdle() {
 	g.applied = applied
 }
 
-// ask returns the reports of the nodes that respond. Older releases have none.
+// ask returns the reports of the nodes that respond.
 func (c *Checker) ask(ctx context.Context, nodes []int32) map[int32]report {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()

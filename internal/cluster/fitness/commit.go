@@ -22,7 +22,7 @@ type Pace struct {
 	RoundTrips          map[int32]time.Duration // to the peers that it reaches
 }
 
-// Paces has an entry for each voter of a Raft group. The entry is nil if the voter is unreachable or runs an older release.
+// Paces has an entry for each voter of a Raft group. The entry is nil if the voter is unreachable.
 //
 // A leader replicates an entry while it writes the entry to its own disk. A commit therefore takes the longer of two times: the
 // leader's own write, and the time until enough followers have stored and acknowledged the entry. A leader is measured by its best

@@ -18,7 +18,7 @@
 // A slow leader is replaced only by a node that needs less than a quarter of the time at the slow stage, and less time in total.
 // The leader is judged by its best time in 3 s, and a candidate by its worst time in 10 s, so leadership does not move while all
 // nodes are slow in turn. The round trip is the shortest one in ten minutes, because the queueing that a leader's load causes would
-// follow the leadership to any node. A node of an older release reports no times, and counts as no faster than the leader.
+// follow the leadership to any node. A node that reports no times counts as no faster than the leader.
 //
 // A preferred leader gets its group back only if it would commit within 75 ms, or within twice the current time.
 //

@@ -90,7 +90,7 @@ func (r *Rescuer) saveGroup(ctx context.Context, g *raftnode.Group, losses []mon
 	q := request{Group: g.ID, Applied: g.Log().Applied().Get()}
 	bySource := make(map[int32][]monitor.LastReplica)
 	for _, l := range losses { // one by one, because a spool has only some partitions
-		source, err := r.longestLog(ctx, g, request{Group: q.Group, Applied: q.Applied, Losses: []fsm.Loss{l.Loss}}, report)
+		source, err := r.longestLog(ctx, g, request{Group: q.Group, Applied: q.Applied, Losses: []fsm.Loss{l.Loss}})
 		if err != nil {
 			return err
 		}
@@ -152,7 +152,7 @@ func (r *Report) add(e saved.Entry, unacknowledged, uncertain bool) {
 
 // longestLog returns the running node whose log reaches furthest back, or 0 if all logs are empty. That log contains every entry
 // that the other logs have.
-func (r *Rescuer) longestLog(ctx context.Context, g *raftnode.Group, q request, report *Report) (node int32, err error) {
+func (r *Rescuer) longestLog(ctx context.Context, g *raftnode.Group, q request) (node int32, err error) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 
@@ -164,8 +164,6 @@ func (r *Rescuer) longestLog(ctx context.Context, g *raftnode.Group, q request, 
 	var lowest uint64
 	for _, id := range append([]int32{r.Self}, others...) {
 		switch first, err := peercall.Ask[uint64](ctx, r, id, transport.MethodLogStart, q); {
-		case errors.Is(err, transport.ErrUnknownMethod):
-			report.Warnings = append(report.Warnings, fmt.Sprintf("node %d runs an older release, so its Raft log was not read", id))
 		case err != nil:
 			return 0, fmt.Errorf("node %d is up, but cannot be reached or has not caught up: %w", id, err)
 		case first != 0 && (node == 0 || first < lowest):

@@ -23,7 +23,7 @@ type BrokerReport struct {
 	Since time.Time `json:"since"`
 	Error string    `json:"error,omitempty"`
 	Kind  string    `json:"kind,omitempty"`
-	// Fault is the kind of Error. Older releases send none.
+	// Fault is the kind of Error.
 	Fault finding.Kind `json:"fault,omitempty"`
 	// Witness is set on a voter that has no broker by design. Up is then always false.
 	Witness bool `json:"witness,omitempty"`
@@ -32,9 +32,9 @@ type BrokerReport struct {
 	// MissingAuthorizer says that it has none, and the cluster requires one. It is still a replica, but serves no client.
 	MissingAuthorizer bool `json:"lacks_authorizer,omitempty"`
 	// AuthorizerSettings says which of the authorizer's settings the broker has. Kafka hides their values. It is nil if
-	// that is not known, as on older builds.
+	// that is not known.
 	AuthorizerSettings map[string]bool `json:"authorizer_settings,omitempty"`
-	// ApacheKafka says that the broker accepts every certain batch. Older builds never send it.
+	// ApacheKafka says that the broker accepts every certain batch.
 	ApacheKafka bool `json:"apache_kafka,omitempty"`
 	// Profile is nil until the broker has been up once.
 	Profile *broker.Profile `json:"profile,omitempty"`
@@ -77,15 +77,15 @@ type GroupReport struct {
 	Servers map[int32]bool `json:"servers,omitempty"`
 	// Offline are partitions that the node's broker cannot serve now, at most maxOffline.
 	Offline []apply.PartitionStatus `json:"troubled,omitempty"`
-	// Missing is nil on older builds; see MissingPartitions.
+	// Missing is nil if the node has no instance of the group; see MissingPartitions.
 	Missing *MissingReport `json:"missing,omitempty"`
-	// DueIndex is what the leader had applied fitness.MaxCompleteLag ago. It is 0 on older builds, and until a leader is heard.
+	// DueIndex is what the leader had applied fitness.MaxCompleteLag ago. It is 0 until a leader is heard.
 	DueIndex uint64 `json:"due_index,omitempty"`
 	// Adopted counts the partitions with adopted or restored records that Missing takes into account.
 	Adopted int `json:"adopted,omitempty"`
-	// Creating are those of NotReady that only wait for the leader's broker to create them. Older builds send none.
+	// Creating are those of NotReady that only wait for the leader's broker to create them.
 	Creating partitionSet `json:"creating,omitempty"`
-	// Throttled are the partitions whose transactional producers this follower asks the leader to throttle. Older builds send none.
+	// Throttled are the partitions whose transactional producers this follower asks the leader to throttle.
 	Throttled partitionSet `json:"throttled,omitempty"`
 	// Stuck is the first partition that keeps failing to open or to connect to the broker: "topic/partition: reason".
 	Stuck string `json:"stuck,omitempty"`
@@ -153,8 +153,7 @@ type Announcement struct {
 	Groups        []GroupReport    `json:"groups"`
 	Recovery      *RecoveryReport  `json:"recovery,omitempty"`
 	Rebuilds      []RebuildStatus  `json:"rebuilds,omitempty"` // at most maxRebuilds
-	// ProblemKind and RejectedKinds go with Problem and RejectedPeers. Older builds send none, and drop them when they relay: read
-	// them through Reason and Rejection.
+	// ProblemKind and RejectedKinds go with Problem and RejectedPeers. Read them through Reason and Rejection.
 	ProblemKind   finding.Kind           `json:"problem_kind,omitempty"`
 	RejectedKinds map[int32]finding.Kind `json:"stranger_kinds,omitempty"`
 	// Hears are the nodes from which the sender has an unexpired announcement, including itself.
@@ -175,7 +174,7 @@ type Announcement struct {
 	Ports           Ports        `json:"ports,omitzero"`
 	Traffic         Traffic      `json:"traffic,omitzero"`
 
-	// Sync and RoundTrips, in seconds by peer, say how long a commit would take if this node led. Older builds send neither.
+	// Sync and RoundTrips, in seconds by peer, say how long a commit would take if this node led.
 	Sync       *SyncReport       `json:"sync,omitempty"`
 	RoundTrips map[int32]float64 `json:"round_trips,omitempty"`
 	// Losses are the losses of leadership that this node has counted, by node.
@@ -187,7 +186,7 @@ type Announcement struct {
 	Segments *SegmentsReport   `json:"segments,omitempty"`
 	Floating *FloatingReport   `json:"floating,omitempty"`
 
-	// Exchange says whether the node's broker is being exchanged. Older builds and witnesses send none.
+	// Exchange says whether the node's broker is being exchanged. A witness sends none.
 	Exchange *bool `json:"exchange,omitempty"`
 	// HeardExchanges are the nodes whose last announcement reported a broker exchange. From this list, a restarted node learns about
 	// the exchange of a node that is down.
@@ -200,7 +199,7 @@ type Announcement struct {
 	noted      receipt   // owned by the store
 }
 
-// Ports are the Kafka ports of a node and its broker, as the node's configuration has them. Older builds send none.
+// Ports are the Kafka ports of a node and its broker, as the node's configuration has them.
 type Ports struct {
 	Listeners map[string]string `json:"listeners,omitempty"` // the address that each listener binds
 	Broker    []string          `json:"broker,omitempty"`    // the addresses at which the node reaches its broker
@@ -272,7 +271,7 @@ func (rep *GroupReport) addOffline(all []apply.PartitionStatus, b BrokerReport) 
 	}
 }
 
-// suspend reports every partition of a group as incomplete, in the fields that older builds read too.
+// suspend reports every partition of a group as incomplete.
 func (rep *GroupReport) suspend(g *raftnode.Group) {
 	rep.Suspended, rep.Missing = true, &MissingReport{All: true}
 	g.Read(func(s *fsm.Group) { rep.Incomplete = max(1, len(s.Partitions)) })

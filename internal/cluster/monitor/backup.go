@@ -35,13 +35,11 @@ type BackupReport struct {
 	// VerifiedMs is when the newest point was last read back. Unverified says why verification makes no progress.
 	VerifiedMs int64    `json:"proven_ms,omitempty"`
 	Unverified string   `json:"unproven,omitempty"`
-	Damage     []string `json:"damage,omitempty"`   // one message per damaged generation
-	Others     []string `json:"others,omitempty"`   // generations from another history (a drill, or before a recover)
-	OfStore    []string `json:"of_store,omitempty"` // warnings about the store; see store.Concerns
-	Forked     string   `json:"forked,omitempty"`   // set for a while after the backup moved to a new folder
+	Damage     []string `json:"damage,omitempty"` // one message per damaged generation
+	Others     []string `json:"others,omitempty"` // generations from another history (a drill, or before a recover)
 
-	// These findings correspond to OfStore, OfSize and Forked. Each What continues the words "the backup ". Older builds do not send
-	// them, and drop them when they relay an announcement.
+	// Each What of these findings continues the words "the backup ". StoreFindings are those of store.Concerns, and ForkFindings are
+	// set for a while after the backup has moved to a new folder.
 	StoreFindings []finding.Finding `json:"store_findings,omitempty"`
 	SizeFindings  []finding.Finding `json:"size_findings,omitempty"`
 	ForkFindings  []finding.Finding `json:"fork_findings,omitempty"`
@@ -49,9 +47,9 @@ type BackupReport struct {
 
 // BackupLoad is how the uploader keeps up with the cluster's size.
 type BackupLoad struct {
-	Copying     bool     `json:"copying,omitempty"`           // a full backup is in progress
-	CopySeconds float64  `json:"copy_seconds_left,omitempty"` // 0 if unknown
-	OfSize      []string `json:"of_size,omitempty"`           // warnings
+	Copying     bool    `json:"copying,omitempty"`           // a full backup is in progress
+	CopySeconds float64 `json:"copy_seconds_left,omitempty"` // 0 if unknown
+
 }
 
 // RestoreReport is a node's unfinished restore.

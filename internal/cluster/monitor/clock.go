@@ -72,7 +72,7 @@ func (m *Monitor) addClock(a *Announcement) {
 	for g := range a.Groups { // leaders avoid a successor that backs off
 		a.Groups[g].Pace.BackingOff = a.Groups[g].Pace.BackingOff || judged.Wrong()
 	}
-	a.Findings.add(clockFindings(judged))
+	a.Findings.All = append(a.Findings.All, clockFindings(judged)...)
 }
 
 func clockFindings(c fitness.Clock) []finding.Finding {

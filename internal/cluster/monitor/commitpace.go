@@ -26,7 +26,7 @@ const (
 	longestWrite = 10 * time.Second
 )
 
-// SyncReport says how long the disk of a node's data_dir takes to write and sync. Older builds send none.
+// SyncReport says how long the disk of a node's data_dir takes to write and sync.
 type SyncReport struct {
 	// UsualSeconds is the median time of recent writes, including their fsync.
 	UsualSeconds float64 `json:"usual_seconds"`

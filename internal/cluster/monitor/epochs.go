@@ -30,16 +30,13 @@ func (m *Monitor) shownTerm(g *raftnode.Group, report *GroupReport) uint64 {
 
 // epochRise returns proxy.Partition.EpochRise for the partitions of a Raft group.
 func (in *topicInputs) epochRise(group uint32) int32 {
-	if !in.epochsRise || int(group) >= len(in.terms) {
+	if int(group) >= len(in.terms) {
 		return 0
 	}
 	return int32(min(max(in.terms[group], 1), math.MaxInt32))
 }
 
-// HighestTerm returns the highest term of any Raft group that the view's leader epochs include, or 0 if they do not rise yet.
+// HighestTerm returns the highest term of any Raft group that the view's leader epochs include.
 func (pub *Published) HighestTerm() uint64 {
-	if !pub.topics.inputs.epochsRise {
-		return 0
-	}
 	return slices.Max(pub.topics.inputs.terms)
 }

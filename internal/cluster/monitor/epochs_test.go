@@ -49,16 +49,3 @@ func TestEpochRisesWithEveryLeaderAndNeverFalls(t *testing.T) {
 		}
 	})
 }
-
-// A client would ignore the constant epochs of an older node once it had seen a higher one.
-func TestEpochsAreConstantBesideAnOlderNode(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		r := clustertest.Running(t, func(c *clustertest.Config) { c.UnknownLevels = fsm.FeatureLevel - fsm.RisingEpochsLevel + 1 })
-		r.LevelIs(r.Members[1], fsm.RisingEpochsLevel-1)
-		r.Create(r.Members[1], "t", 1)
-		if s, _ := r.Members[1].Cluster.Published(); epochOf(r.Members[1]) != -1 || s.HighestTerm() != 0 {
-			t.Errorf("the epoch is %d, and commands would carry term %d", epochOf(r.Members[1]), s.HighestTerm())
-		}
-	})
-}

@@ -8,7 +8,7 @@ type ExchangeState string
 const (
 	ExchangeRunning ExchangeState = "running"
 	ExchangeNone    ExchangeState = "none"
-	// ExchangeUnknown: the node runs an older release, or no running node has heard it.
+	// ExchangeUnknown: no running node has heard the node.
 	ExchangeUnknown ExchangeState = "unknown"
 )
 

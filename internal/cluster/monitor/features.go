@@ -1,36 +1,12 @@
 package monitor
 
 import (
-	"context"
 	"strconv"
-	"time"
 
 	"lockstep/fsm"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/sys/quorum"
-	"lockstep/internal/sys/watch"
 )
-
-// featureLevelTimeout bounds the wait until the catalog has a feature level that all members announce.
-const featureLevelTimeout = 5 * time.Second
-
-// AwaitFeatureLevel reports whether every member supports a feature level. If all do, it waits until the catalog has been
-// raised to that level.
-func (m *Monitor) AwaitFeatureLevel(ctx context.Context, level int) bool {
-	ctx, cancel := context.WithTimeout(ctx, featureLevelTimeout+DiskAllowance(m.Announcements()))
-	defer cancel()
-	for range watch.Changes(ctx, m.node.Catalog().CatalogChanged().Changed) {
-		if m.node.FeatureLevel() >= level {
-			return true
-		}
-		_, nodes := m.node.CatalogNodes()
-		announced := m.Announcements()
-		if known, _ := CommonFeatureLevel(m.node, nodes, announced); known < level {
-			return false
-		}
-	}
-	return false
-}
 
 // CommonFeatureLevel returns the highest feature level that every member supports, and what holds it back. A member that is
 // down blocks any upgrade, since it may return with an older build. Nodes that have not joined yet are ignored, as are initial

@@ -48,7 +48,7 @@ func (m *Monitor) addLosses(a *Announcement, announced map[int32]*Announcement) 
 	}
 
 	if LossesOf(a.Node, announced).BackoffSeconds > 0 {
-		for g := range a.Groups { // older leaders read only this
+		for g := range a.Groups {
 			a.Groups[g].Pace.BackingOff = true
 		}
 	}

@@ -28,23 +28,9 @@ func missingReport(partitions []fsm.TP) *MissingReport {
 	return &MissingReport{Partitions: newPartitionSet(partitions)}
 }
 
-// MissingPartitions returns rep.Missing. For an older build, which sends none, it assumes the worst that the rest of the report
-// allows. due is the group's DueIndex.
-func (rep *GroupReport) MissingPartitions(due uint64) *MissingReport {
-	if rep.Missing != nil {
-		return rep.Missing
-	}
-
-	behind := rep.BrokerIndex+fitness.FarBehind < due
-	if behind || seconds(rep.LagSeconds) > fitness.MaxCompleteLag || rep.OfflineCapped() {
-		return &MissingReport{All: true}
-	}
-
-	var partitions []fsm.TP
-	for _, p := range rep.Offline {
-		partitions = append(partitions, fsm.TP{Topic: p.TopicID, Partition: p.Partition})
-	}
-	return missingReport(partitions)
+// MissingPartitions returns rep.Missing. A report that does not say is missing everything.
+func (rep *GroupReport) MissingPartitions() *MissingReport {
+	return cmp.Or(rep.Missing, &MissingReport{All: true})
 }
 
 // DueIndex returns the index of a Raft group that every broker should have reached. It falls back to the newest applied index only
@@ -102,8 +88,8 @@ func (d *dueIndex) at(now time.Time) (index uint64, known bool) {
 	return max(d.floor, d.marks.appliedAt(now.Add(-fitness.MaxCompleteLag))), !d.heard.IsZero()
 }
 
-// noCommandsAfter reports whether the entries after applied, up to end, are all Raft's own. An older leader that started from a
-// snapshot may announce the index of such an entry, which no follower reaches until somebody writes. Raft must have passed end
+// noCommandsAfter reports whether the entries after applied, up to end, are all Raft's own. A leader that started from a
+// snapshot may announce the index of such an entry, which no follower reaches until the next command. Raft must have passed end
 // to the state machine.
 func noCommandsAfter(log apply.Log, applied, end uint64) bool {
 	for index := applied + 1; index <= end; index++ {

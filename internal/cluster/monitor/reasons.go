@@ -3,11 +3,11 @@ package monitor
 import "lockstep/internal/sys/finding"
 
 // Reason returns why the node does not take part in the cluster, or the zero value.
-func (a *Announcement) Reason() finding.Reason { return finding.ReasonOf(a.ProblemKind, a.Problem) }
+func (a *Announcement) Reason() finding.Reason { return finding.Because(a.ProblemKind, a.Problem) }
 
 // Rejection returns why the node rejects a peer, or the zero value.
 func (a *Announcement) Rejection(peer int32) finding.Reason {
-	return finding.ReasonOf(a.RejectedKinds[peer], a.RejectedPeers[peer])
+	return finding.Because(a.RejectedKinds[peer], a.RejectedPeers[peer])
 }
 
 func (a *Announcement) setReason(why finding.Reason) { a.ProblemKind, a.Problem = why.Kind, why.Text }

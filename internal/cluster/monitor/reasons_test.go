@@ -21,11 +21,3 @@ func TestAnnouncedReasonsKeepTheirKinds(t *testing.T) {
 		t.Errorf("%s is read as %v and %v", raw, got.Reason(), got.Rejection(2))
 	}
 }
-
-func TestReasonsOfAnOlderNodeGetKinds(t *testing.T) {
-	const raw = `{"problem":"Raft group 1 has stood still on this node","strangers":{"2":"there are two clusters with one cluster.id: that of node 2"}}`
-	var a Announcement
-	if err := json.Unmarshal([]byte(raw), &a); err != nil || a.Reason().Kind != finding.StandsStill || a.Rejection(2).Kind != finding.TwoClusters {
-		t.Errorf("%v and %v, %v", a.Reason(), a.Rejection(2), err)
-	}
-}

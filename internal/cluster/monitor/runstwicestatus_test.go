@@ -6,6 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"lockstep/fsm"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/replica/apply/topics"
 	"lockstep/internal/testkit/clustertest"
@@ -34,7 +35,7 @@ func TestNodeThatRunsTwiceIsKeptOut(t *testing.T) {
 		r := clustertest.Running(t, nil)
 		m := r.Members[1]
 		a := r.Members[3].Cluster.FirstAnnouncement()
-		from := transport.Hello{NodeID: 3, Incarnation: a.Incarnation, LargeResponses: true}
+		from := transport.Hello{NodeID: 3, Incarnation: a.Incarnation, FeatureLevel: fsm.FeatureLevel}
 		for range 5 {
 			a.Number++
 			for _, a.Process = range []string{"a", "b"} {

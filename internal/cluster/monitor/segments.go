@@ -1,6 +1,6 @@
 package monitor
 
-// SegmentsReport says whether a node writes new replicas as segment files. A witness and an older build have none.
+// SegmentsReport says whether a node writes new replicas as segment files. A witness has none.
 type SegmentsReport struct {
 	Enabled bool `json:"enabled"` // true if recovery.write_segments allows it
 	Usable  bool `json:"usable"`  // true if the node can write segment files

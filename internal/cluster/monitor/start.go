@@ -1,26 +1,23 @@
 package monitor
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
 	"lockstep/fsm"
 )
 
-// withholdBelowMinLevel makes the view that of a node which has not caught up, as long as the catalog is below
-// fsm.MinServingLevel. Clients then find no leader and no coordinator, and retry. Call it after addGroups.
-func withholdBelowMinLevel(s *Published, from *topicInputs) {
-	v := s.View
-	if v.FeatureLevel >= fsm.MinServingLevel {
-		return
-	}
-	s.AwaitsLevel, v.CatalogReady, v.Coordinator = v.CatalogReady, false, -1
+// withhold makes the view that of a node which has not caught up, for a catalog that is below fsm.MinServingLevel. Clients then
+// find no leader and no coordinator, and retry. Call it after addGroups.
+func withhold(s *Published, from *topicInputs) {
+	s.AwaitsLevel = s.View.CatalogReady
+	s.View.CatalogReady = false
+	s.View.Coordinator = -1
 	from.leaders = slices.Repeat([]int32{-1}, len(from.leaders))
 }
 
 // addStart adds the startup progress of this node and of its cluster to the view. Call it after addGroups.
-func (m *Monitor) addStart(s *Published, nodes []*fsm.CatalogNode, last, announced map[int32]*Announcement) {
+func (m *Monitor) addStart(s *Published, nodes []*fsm.CatalogNode, announced map[int32]*Announcement) {
 	v := s.View
 	registered := make(map[int32]*fsm.CatalogNode, len(nodes))
 	for _, n := range nodes {
@@ -29,7 +26,6 @@ func (m *Monitor) addStart(s *Published, nodes []*fsm.CatalogNode, last, announc
 
 	if !m.views.started {
 		v.Starting = whyStarting(s, registered[m.cfg.Self] != nil)
-		v.OlderNodeLevel = olderNodeLevel(last)
 		m.views.started = v.Starting == ""
 	}
 
@@ -60,14 +56,4 @@ func whyStarting(s *Published, registered bool) string {
 		return "it is not registered in the catalog yet"
 	}
 	return ""
-}
-
-// olderNodeLevel returns proxy.View.OlderNodeLevel.
-func olderNodeLevel(announced map[int32]*Announcement) (level int) {
-	for _, a := range announced {
-		if a.FeatureLevel < cmp.Or(level, fsm.FeatureLevel) {
-			level = max(a.FeatureLevel, 1)
-		}
-	}
-	return level
 }

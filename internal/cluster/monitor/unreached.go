@@ -18,7 +18,7 @@ import (
 
 const checkReachEvery = 5 * time.Second
 
-// Traffic is what a node's clients have done lately. Older builds and witnesses send none.
+// Traffic is what a node's clients have done lately. A witness sends none.
 type Traffic struct {
 	Served  []string           `json:"served,omitempty"`  // the listeners that have had requests for partitions
 	Awaited map[string][]int32 `json:"awaited,omitempty"` // by listener: the leaders of topics that clients keep asking for

@@ -64,6 +64,7 @@ func (m *Monitor) buildView() *Published {
 	from := topicInputs{held: heldForSpools(announced)}
 	var nodes []*fsm.CatalogNode
 	var places map[uint32]*fsm.Placement
+	var level int
 	m.node.Catalog().Read(func(g *fsm.Group) {
 		if replacements := m.node.Catalog().StateReplacements(); replacements != m.views.replacements {
 			m.views.lastTopics, m.views.replacements = nil, replacements // the same version may have other topics now
@@ -75,7 +76,7 @@ func (m *Monitor) buildView() *Published {
 		}
 		nodes = slices.Collect(maps.Values(g.Catalog.Nodes))
 		places, v.Adoption = g.Catalog.Placements, m.adoption(g.Catalog)
-		v.FeatureLevel = g.Catalog.FeatureLevel
+		level = g.Catalog.FeatureLevel
 		v.Transactions, v.NoTransactions = g.Catalog.Transactions.On, g.Catalog.Transactions.WhyOff
 	})
 	anyID := from.seed.ID(0)
@@ -87,14 +88,16 @@ func (m *Monitor) buildView() *Published {
 	from.noteIncompleteReplicas(last)
 	v.Controller = controllerNode(v.Nodes, v.Controller)
 	v.Coordinator = s.Leaders[fsm.CatalogGroup]
-	withholdBelowMinLevel(s, &from)
+	if level < fsm.MinServingLevel {
+		withhold(s, &from)
+	}
 	slices.SortFunc(from.notReady, fsm.TP.Compare)
 	if m.views.lastTopics == nil || !from.same(&m.views.lastTopics.inputs) {
 		m.views.lastTopics = from.build(m.views.lastTopics, m.previousSettings)
 	}
 	v.Adoption.Waiting = withOpening(v.Adoption.Waiting, m.views.lastTopics)
 	s.topics, v.Topics, v.Growing = m.views.lastTopics, m.views.lastTopics.topics, m.views.lastTopics.growing
-	m.addStart(s, nodes, last, announced)
+	m.addStart(s, nodes, announced)
 	return s
 }
 

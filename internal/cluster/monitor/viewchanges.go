@@ -20,8 +20,7 @@ func (in *topicInputs) sameForAllTopics(old *topicInputs) bool {
 		slices.Equal(in.full, old.full)
 	sameNodes := slices.Equal(in.replicas, old.replicas) && slices.Equal(in.isr, old.isr) && slices.Equal(in.members, old.members) &&
 		in.witness == old.witness
-	sameCatalog := in.seed == old.seed && in.epochsRise == old.epochsRise
-	return sameGroups && sameNodes && sameCatalog && slices.Equal(in.incompleteReplicas, old.incompleteReplicas)
+	return sameGroups && sameNodes && in.seed == old.seed && slices.Equal(in.incompleteReplicas, old.incompleteReplicas)
 }
 
 // changedPartitions returns the ids of the topics in which the inputs of a partition differ.

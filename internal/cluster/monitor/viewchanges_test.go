@@ -44,7 +44,7 @@ func TestViewFromAnEarlierOneEqualsANewOne(t *testing.T) {
 		func(in *topicInputs) { in.full = []bool{r.IntN(2) == 0, false} },
 		func(in *topicInputs) { in.incompleteReplicas = []incompleteReplica{{node: 1 + r.Int32N(3)}} },
 		func(in *topicInputs) {
-			in.epochsRise = !in.epochsRise
+			in.seed++
 			in.version++
 		},
 		func(in *topicInputs) {

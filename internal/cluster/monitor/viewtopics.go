@@ -46,14 +46,12 @@ type topicInputs struct {
 type catalogInputs struct {
 	version    uint64
 	seed       fsm.TopicSeed
-	epochsRise bool
 	catalog    map[uint64]*fsm.CatalogTopic
 	deletedIDs map[[16]byte]bool
 }
 
 func catalogInputsOf(c *fsm.Catalog) catalogInputs {
-	return catalogInputs{version: c.Version, seed: c.TopicSeed, epochsRise: c.FeatureLevel >= fsm.RisingEpochsLevel,
-		catalog: maps.Clone(c.Topics), deletedIDs: c.DeletedIDs()}
+	return catalogInputs{version: c.Version, seed: c.TopicSeed, catalog: maps.Clone(c.Topics), deletedIDs: c.DeletedIDs()}
 }
 
 func (in *topicInputs) creatingIn(group uint32) partitionSet {

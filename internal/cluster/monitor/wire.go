@@ -5,8 +5,8 @@ import "encoding/json"
 // groupReportFields is a GroupReport without its methods.
 type groupReportFields GroupReport
 
-// wireGroupReport is a GroupReport between peers. Released builds send and expect the report on
-// the Raft log inside the object "pace".
+// wireGroupReport is a GroupReport between peers. The report on the Raft log is
+// inside the object "pace".
 type wireGroupReport struct {
 	groupReportFields
 	Shared struct {

@@ -41,7 +41,7 @@ func (c *Cluster) oneCopyIn(group uint32, last map[int32]*monitor.Announcement) 
 			lost.ofAll++
 		} else if a := last[n.ID]; a != nil && a.Groups[group].Incomplete > 0 {
 			reasons[n.ID] = fmt.Sprintf("the broker of node %d has no complete replica of %d partitions", n.ID, incomplete(a))
-			lost.add(a.Groups[group].MissingPartitions(0))
+			lost.add(a.Groups[group].MissingPartitions())
 		}
 	}
 

@@ -39,7 +39,7 @@ func newReplica(c *Cluster, group uint32, n Node, leader *monitor.GroupReport) *
 		return v
 	}
 
-	m := v.report.MissingPartitions(monitor.DueIndex(group, c.Announced))
+	m := v.report.MissingPartitions()
 	v.missesAll = m.All || v.notFollowing
 	v.missing = make(map[fsm.TP]bool)
 	for topic, numbers := range m.Partitions {
@@ -55,7 +55,7 @@ func newReplica(c *Cluster, group uint32, n Node, leader *monitor.GroupReport) *
 	v.missingKeys = partitionsMissingKeys(c, v.group, n.ID)
 
 	// The report predates an adoption or a restore. It is not known which one, so all adopted partitions count as missing.
-	if v.report.Missing != nil && !n.Witness && v.report.Adopted < len(v.group.Adopted) {
+	if !n.Witness && v.report.Adopted < len(v.group.Adopted) {
 		for _, tp := range v.group.Adopted {
 			v.missing[tp] = true
 		}
@@ -129,7 +129,7 @@ func (r *replica) onlyUnrecoverable() bool {
 		}
 	}
 
-	if r.report.Missing == nil || r.report.OfflineCapped() { // only the listed partitions can be told apart
+	if r.report.OfflineCapped() { // only the listed partitions can be told apart
 		return n > 0 && len(r.report.Offline) <= n
 	}
 	return !r.missesAll && len(r.missing) <= n

@@ -17,7 +17,7 @@ func RestartObstacle(a *monitor.Announcement) string {
 	if reason := a.Reason(); reason.Text != "" && finding.New(reason.Kind, "").ForbidsRestart() {
 		return fmt.Sprintf("node %d reports that %s", a.Node, reason.Text)
 	}
-	for _, f := range a.Findings.Values() {
+	for _, f := range a.Findings.All {
 		if f.ForbidsRestart() {
 			return fmt.Sprintf("node %d reports that %s", a.Node, f.What)
 		}

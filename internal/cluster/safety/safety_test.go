@@ -211,19 +211,6 @@ func TestReportFromBeforeAnAdoptionDoesNotCount(t *testing.T) {
 	}
 }
 
-func TestOlderNodeIsMeasuredByWhatIsDue(t *testing.T) {
-	for has, want := range map[uint64]int{9500: 0, 3000: partitions} {
-		c := with(3, []fault{older(3)})
-		leader := &c.Announced[1].Groups[1]
-		leader.AppliedIndex, leader.DueIndex = 10_000, 4000
-		c.Announced[3].Groups[1].BrokerIndex = has
-
-		if got := Count(c).UnderReplicated; got != want {
-			t.Errorf("at index %d: %d under-replicated partitions", has, got)
-		}
-	}
-}
-
 func TestTopicThatIsBeingDeletedIsNotMissed(t *testing.T) {
 	c := complete(3)
 	rep := &c.Announced[2].Groups[1]

@@ -120,22 +120,6 @@ func TestOneSmallBudgetOnlyWarns(t *testing.T) {
 	})
 }
 
-func TestLimitOnlyWarnsBesideAnOlderBuild(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := newBurst(t, func(c *clustertest.Config) {
-			if c.Self == 3 {
-				c.UnknownLevels = fsm.FeatureLevel - fsm.EvictionLevel + 1
-			}
-		})
-		if n, kept := b.admitted(3*room), b.idle(); n < 3*room || kept != [3]int{n, n, n} {
-			t.Errorf("%d producers are admitted, and %v kept", n, kept)
-		}
-		b.Reports(b.leader, "a warning that lets the upgrade continue", func(s status.Cluster) bool {
-			return s.Healthy && strings.Contains(fmt.Sprint(s.Warnings), "once all nodes are upgraded")
-		})
-	})
-}
-
 func TestRecreatedTopicChecksFirstSequencesAfterAWholeDay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBurst(t, func(*clustertest.Config) {})

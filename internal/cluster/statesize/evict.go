@@ -31,7 +31,7 @@ type Evictor struct {
 func (e *Evictor) Run(ctx context.Context) {
 	var evicted time.Time
 	for watch.Pause(ctx, time.Second) {
-		if e.Node.FeatureLevel() < fsm.EvictionLevel {
+		if e.Node.FeatureLevel() < fsm.MinServingLevel {
 			continue
 		}
 

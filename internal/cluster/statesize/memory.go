@@ -2,7 +2,6 @@ package statesize
 
 import (
 	"fmt"
-	"math"
 
 	"lockstep/fsm"
 	"lockstep/internal/sys/finding"
@@ -14,19 +13,12 @@ import (
 type usage struct {
 	fsm.Memory
 	limit int
-
-	// upgrading suspends the limit. A state from an older release may exceed it, and nothing can be evicted yet. Besides, a
-	// rolling upgrade continues only while the cluster is healthy.
-	upgrading bool
 }
 
 func (u usage) others() int { return u.Total() - u.Producers }
 
 // room returns the growth until the total has reached a limit and a part has used up its share.
 func (u usage) room(limit, leftOfShare int) int {
-	if u.upgrading {
-		return math.MaxInt
-	}
 	return max(limit-u.Total(), leftOfShare)
 }
 
@@ -60,7 +52,7 @@ func (u usage) findings(ownLimit int) []finding.Finding {
 	}
 
 	kind := finding.LimitNear
-	if u.Total() >= u.limit && !u.upgrading {
+	if u.Total() >= u.limit {
 		kind = finding.LimitReached
 	}
 
@@ -76,8 +68,6 @@ func (u usage) findings(ownLimit int) []finding.Finding {
 func (u usage) consequence(ownLimit int) string {
 	var refused string
 	switch {
-	case u.upgrading:
-		return "it is enforced once all nodes are upgraded"
 	case u.roomInCatalog() <= 0:
 		refused = "new topics, members, offsets and transactions are refused"
 	case u.roomForGroups() <= 0:

@@ -22,11 +22,6 @@ func TestOnlyALargePartIsRefused(t *testing.T) {
 		if got := (refused{m.memory.roomForProducers() <= 0, m.ConsumerGroupsFull(), m.CatalogFull()}); got != want {
 			t.Errorf("%+v: %+v", memory, got)
 		}
-
-		m.memory.upgrading = true
-		if m.memory.roomForProducers() <= 0 || m.ConsumerGroupsFull() || m.CatalogFull() {
-			t.Errorf("%+v: something is refused during an upgrade", memory)
-		}
 	}
 }
 

@@ -32,9 +32,9 @@ type Group interface{ Read(func(*fsm.Group)) }
 // Meter caches the last measured sizes. It is safe for concurrent use.
 type Meter struct {
 	// Set before Open.
-	AgreedLimit func() int      // the memory limit that a majority of the nodes does not exceed; 0: unknown
-	Upgrading   func() bool     // the cluster is below fsm.EvictionLevel
-	OnMeasured  func(bytes int) // gets the state's memory
+	AgreedLimit func() int // the memory limit that a majority of the nodes does not exceed; 0: unknown
+
+	OnMeasured func(bytes int) // gets the state's memory
 
 	limits Limits
 	read   func(func(*fsm.Group)) // visits the Raft groups in order
@@ -58,7 +58,7 @@ func New[G Group](limits Limits, groups func() []G) *Meter {
 	limits.ConsumerGroups = cmp.Or(limits.ConsumerGroups, Default.ConsumerGroups)
 	limits.Memory = cmp.Or(limits.Memory, Default.Memory)
 
-	m := &Meter{AgreedLimit: func() int { return 0 }, Upgrading: func() bool { return false }, OnMeasured: func(int) {},
+	m := &Meter{AgreedLimit: func() int { return 0 }, OnMeasured: func(int) {},
 		limits: limits, stop: func() {}, due: make(chan struct{}, 1), memory: usage{limit: limits.Memory}}
 	m.read = func(f func(*fsm.Group)) {
 		for _, g := range groups() {
@@ -113,7 +113,7 @@ func (m *Meter) Close() { m.stop() }
 
 func (m *Meter) measure() {
 	left := m.untilDue.Load()
-	memory := usage{limit: m.limits.Memory, upgrading: m.Upgrading()}
+	memory := usage{limit: m.limits.Memory}
 	var states []int
 	consumerGroups := 0
 	m.read(func(s *fsm.Group) {

@@ -68,7 +68,7 @@ func (a *Absence) rejected() bool {
 	return a.Fault == transport.FaultCertificate || a.Fault == transport.FaultRefused
 }
 
-// String returns words such as "down for 58 s". a may be nil, as in the response of an older node.
+// String returns words such as "down for 58 s". a may be nil.
 func (a *Absence) String() string {
 	if a == nil {
 		return "down"

@@ -42,7 +42,7 @@ func (s *Cluster) addMissingAuthorizer(id int32, with []int32) {
 	case s.Authorizer == fsm.AuthorizerRemoving:
 		open.ExplainedBy = finding.AuthorizerChanging
 		s.add(open.As(finding.Warning).WithNext("finish the removal of the authorizer, or go back with lockstep authorizer add"))
-	case s.Authorizer.Changing(), s.FeatureLevel < fsm.AuthorizerLevel: // a problem would stop the rolling restart
+	case s.Authorizer.Changing(): // a problem would stop the rolling restart
 		s.add(open.As(finding.Warning))
 	default:
 		s.add(open)

@@ -148,24 +148,8 @@ func storeWarnings(r monitor.BackupReport) (all []finding.Finding) {
 			WithNext(keep))
 	}
 
-	announced := slices.Concat(r.ForkFindings, r.StoreFindings, r.SizeFindings)
-	if len(announced) == 0 {
-		announced = olderStoreWarnings(r)
-	}
-	for _, f := range announced {
+	for _, f := range slices.Concat(r.ForkFindings, r.StoreFindings, r.SizeFindings) {
 		all = append(all, f.As(finding.Warning))
-	}
-	return all
-}
-
-// olderStoreWarnings converts the warnings of an older uploader, which sends plain messages that include their advice.
-func olderStoreWarnings(r monitor.BackupReport) (all []finding.Finding) {
-	if r.Forked != "" {
-		all = append(all, finding.New(finding.BackupStore, "%s", r.Forked).WithNext("keep the former folder as long as it may be needed"))
-	}
-
-	for _, concern := range slices.Concat(r.OfStore, r.OfSize) {
-		all = append(all, finding.New(finding.BackupStore, "%s", concern))
 	}
 	return all
 }

@@ -1,7 +1,6 @@
 package status
 
 import (
-	"encoding/json"
 	"strings"
 	"testing"
 	"time"
@@ -22,10 +21,8 @@ func TestBackup(t *testing.T) {
 		{func(u, _ *monitor.BackupReport) { u.VerifiedMs = ago(49 * time.Hour) }, "complete", "has not been read back for two days"},
 		{func(u, _ *monitor.BackupReport) { u.Unverified = "denied" }, "complete", "cannot be read back: denied"},
 		{func(u, _ *monitor.BackupReport) { u.Incomplete, u.Damage = true, []string{"generation 1: x"} }, "its last point is damaged or gone, back", "is damaged in generation 1: x"},
-		{func(u, _ *monitor.BackupReport) { u.OfStore = []string{"is in a bucket"} }, "complete", "the backup is in a bucket"},
-		{func(u, _ *monitor.BackupReport) { u.OfSize = []string{"has many"} }, "complete", "the backup has many"},
 		{func(u, _ *monitor.BackupReport) {
-			u.OfSize, u.SizeFindings = []string{"has many: lower it"}, []finding.Finding{finding.New(finding.BackupStore, "has many").WithNext("lower it")}
+			u.SizeFindings = []finding.Finding{finding.New(finding.BackupStore, "has many").WithNext("lower it")}
 		}, "complete", "the backup has many; lower it"},
 		{func(u, _ *monitor.BackupReport) { u.Copying, u.CopySeconds, u.OldestMs = true, 600, 0 },
 			"complete 4 s ago, verified 3 h ago, making a full copy, about 10 min left", ""},
@@ -41,13 +38,6 @@ func TestBackup(t *testing.T) {
 		if !strings.HasPrefix(s.Backup.String(), c.line) || len(s.Warnings) != min(1, len(c.warning)) || !strings.Contains(strings.Join(s.Warnings, ""), c.warning) {
 			t.Errorf("%q with %q, want %q with %q", s.Backup, s.Warnings, c.line, c.warning)
 		}
-	}
-}
-
-func TestBackupOfAnOlderNodeIsNotVerified(t *testing.T) {
-	var b Backup
-	if err := json.Unmarshal([]byte(`{"uploader":1,"age_seconds":4,"oldest":"2027-01-14T08:00:00Z"}`), &b); err != nil || !strings.Contains(b.String(), "not verified") {
-		t.Errorf("%s, %v", &b, err)
 	}
 }
 

@@ -33,7 +33,7 @@ func ofNode(id int32) explains {
 // addClusterCause reports a cause that makes the asked node's view of all other nodes unreliable: the node is not part of the
 // cluster, or the majority is lost.
 func (s *Cluster) addClusterCause() {
-	anyMajority := s.Counted().AnyMajority
+	anyMajority := s.Safety.AnyMajority
 	all := func(f finding.Finding) bool {
 		return isSymptom(f) || !anyMajority && f.Level != finding.Warning && slices.Contains(symptomsOfNoMajority, f.Kind)
 	}
@@ -45,13 +45,13 @@ func (s *Cluster) addClusterCause() {
 	case s.has(finding.TwoClusters):
 	case s.AskedIsOutside():
 		s.addCause(s.AskedNode().problemCause().At(s.NodeID), all)
-	case s.Counted().Tolerates < 0 && missing != nil:
+	case s.Safety.Tolerates < 0 && missing != nil:
 		s.addCause(s.majorityCause(missing), all)
 	}
 }
 
 func (s *Cluster) majorityCause(missing []int32) finding.Finding {
-	if old := s.nodesWhere(func(n *Node) bool { return n.problemKind() == finding.OldRelease }); old != nil {
+	if old := s.nodesWhere(func(n *Node) bool { return n.ProblemKind == finding.OldRelease }); old != nil {
 		return s.node(old[0]).problemCause().At(old[0])
 	}
 
@@ -62,7 +62,7 @@ func (s *Cluster) majorityCause(missing []int32) finding.Finding {
 			WithPage(troubleshooting)
 	}
 
-	if s.Counted().AnyMajority {
+	if s.Safety.AnyMajority {
 		return finding.New(finding.NoMajority, "some Raft groups have no majority without %s", NodeList(missing)).
 			WithNext("bring back the missing nodes, and keep their disks").
 			WithPage(troubleshooting)

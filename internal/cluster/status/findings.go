@@ -93,7 +93,7 @@ func (s *Cluster) conclude() {
 	}
 
 	s.causes = nil
-	s.Findings = append([]finding.Finding{}, s.Findings...) // only an older node sends no list
+	s.Findings = append([]finding.Finding{}, s.Findings...) // a list in JSON, also if it is empty
 	slices.SortStableFunc(s.Findings, func(a, b finding.Finding) int { return a.Level.Compare(b.Level) })
 }
 
@@ -103,7 +103,7 @@ func (s *Cluster) addAnnounced(announced map[int32]*monitor.Announcement) {
 	ids := slices.Sorted(maps.Keys(announced))
 	findingsByNode := make(map[int32][]finding.Finding)
 	for _, id := range ids {
-		findingsByNode[id] = announced[id].Findings.Values()
+		findingsByNode[id] = announced[id].Findings.All
 	}
 
 	for _, id := range ids {
@@ -133,45 +133,9 @@ func because(f finding.Finding, reason string) finding.Finding {
 	return f
 }
 
-// withFindings returns s. The status of release 1.1.0 or earlier has only messages, so in that case it returns a copy with a finding
-// for each message.
-func (s *Cluster) withFindings() *Cluster {
-	if s.Findings != nil {
-		return s
-	}
-
-	all := finding.OfOlderStatus(s.Problems, s.Limits, s.Warnings)
-	if !s.Healthy && len(s.Problems) == 0 {
-		all = append(all, finding.New(finding.Other, "not healthy"))
-	}
-
-	read := *s
-	read.Problems, read.Limits, read.Warnings = nil, nil, nil
-	for _, f := range all {
-		if f.Kind == finding.TwoClusters {
-			read.addTwoClusters(f)
-		}
-	}
-	if !read.AskedIsOutside() { // otherwise one of the messages already reports the cause
-		read.addClusterCause()
-	}
-	for _, f := range all {
-		if f.Kind != finding.TwoClusters && !isSymptom(f) {
-			read.addListedCause(f, func(later finding.Finding) bool { return f.Level.BlocksMaintenance() && ofNode(f.Node)(later) })
-		}
-	}
-	for _, f := range all {
-		if isSymptom(f) {
-			read.add(f)
-		}
-	}
-	read.conclude()
-	return &read
-}
-
 // Shown returns the findings for the text output, the worst first. It omits those that another finding explains.
 func (s *Cluster) Shown() []finding.Finding {
-	return slices.DeleteFunc(slices.Clone(s.withFindings().Findings), func(f finding.Finding) bool { return f.ExplainedBy != "" })
+	return slices.DeleteFunc(slices.Clone(s.Findings), func(f finding.Finding) bool { return f.ExplainedBy != "" })
 }
 
 // FirstProblem returns why the cluster is not healthy, or "" if it is. ofNodesOnly omits the problems that only concern clients.

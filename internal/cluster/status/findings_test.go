@@ -15,7 +15,7 @@ import (
 
 func threeWellNodes() *Cluster {
 	s := &Cluster{NodeID: 1, FeatureLevel: fsm.FeatureLevel, Groups: []Group{{Leader: 1}},
-		Safety: &safety.Report{Tolerates: 1, AnyMajority: true, Total: 4, Fewest: 3, Current: true}}
+		Safety: safety.Report{Tolerates: 1, AnyMajority: true, Total: 4, Fewest: 3, Current: true}}
 	for id := range int32(3) {
 		s.Nodes = append(s.Nodes, Node{ID: id + 1, Alive: true, Broker: Broker{State: "up"}})
 	}
@@ -68,16 +68,6 @@ func TestOnlyNodesAndReplicasHoldMaintenance(t *testing.T) {
 	}
 }
 
-func TestOlderPeerAnnouncesStuckDeadLetters(t *testing.T) {
-	s := threeWellNodes()
-	s.addAnnounced(map[int32]*monitor.Announcement{2: {Findings: monitor.Findings{Problems: []string{`1 dead letters of share group "g" are stuck`}}}})
-	s.conclude()
-
-	if got := shownKinds(s); got != "warning dead-letters-stuck" || s.Problems != nil {
-		t.Errorf("%s, %q", got, s.Problems)
-	}
-}
-
 func TestNothingIsShownTwice(t *testing.T) {
 	s := threeWellNodes()
 	s.Nodes[1] = Node{ID: 2}
@@ -119,22 +109,6 @@ func TestCauseTakesTheLevelOfItsSymptoms(t *testing.T) {
 	s.conclude()
 	if got := shownKinds(s); got != "problem node-silent" {
 		t.Error(got)
-	}
-}
-
-// A repair closes a partition's connection on purpose. Releases up to 1.2.0 announce that as a failure.
-func TestRepairStepOfAnOlderNodeIsNotStuck(t *testing.T) {
-	for reason, want := range map[string]string{
-		"t/2: the topic is being created again on the broker: reconnect": "",
-		"t/2: read the log end offset: timeout":                          "problem broker-stuck",
-	} {
-		s := threeWellNodes()
-		s.Groups[0].Members = []Replica{{Node: 3, stuck: reason}}
-		s.addStuck(&s.Nodes[2])
-		s.conclude()
-		if got := shownKinds(s); got != want {
-			t.Errorf("%q is shown as %q", reason, got)
-		}
 	}
 }
 

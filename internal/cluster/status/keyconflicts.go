@@ -40,7 +40,7 @@ func keyConflict(node int32, c repair.KeyConflict, partitions int) finding.Findi
 
 	f := finding.New(finding.KeyConflict, "the brokers differ in the last values of keys of %s: %s", where, c.Describe("node "+itoa(node), "node "+itoa(c.Node))).At(node)
 	if c.PeerIsWrong {
-		return f.WithNext("wait: node %d has the wrong replica, and repairs it unless its scrub is off or its release is older", c.Node)
+		return f.WithNext("wait: node %d has the wrong replica, and repairs it unless its scrub is off", c.Node)
 	}
 	return f
 }

@@ -17,7 +17,7 @@ type Member struct {
 	Witness     bool   `json:"witness,omitempty"`
 	Excused     bool   `json:"excused,omitempty"`
 	Drained     bool   `json:"drained,omitempty"`
-	// Exchange is empty unless the node is drained, and in the response of an older node.
+	// Exchange is empty unless the node is drained.
 	Exchange monitor.ExchangeState `json:"exchange,omitempty"`
 	// Leads, Votes and Learns are the groups in which the node is the leader, a voter or a
 	// learner.

@@ -5,7 +5,7 @@ import "lockstep/internal/sys/finding"
 // unlessFilesAreMissing advises against a recovery while running nodes still have their deleted or moved files open. The data of
 // those nodes looks permanently lost, but a recovery would drop the records that only they have.
 func (s *Cluster) unlessFilesAreMissing(noMajority finding.Finding) finding.Finding {
-	holding := s.nodesWhere(func(n *Node) bool { return n.problemKind().IsAboutMissingFiles() })
+	holding := s.nodesWhere(func(n *Node) bool { return n.ProblemKind.IsAboutMissingFiles() })
 	if holding == nil {
 		return noMajority
 	}

@@ -1,7 +1,6 @@
 package status
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -46,7 +45,7 @@ func (s *Cluster) nodeCause(n *Node) (none finding.Finding) {
 		return none
 	case n.Membership == string(fsm.NodeAwaited) && !n.absence().rejected():
 		return n.awaitedCause()
-	case n.isOutside(), n.problemKind() == finding.StandsStill:
+	case n.isOutside(), n.ProblemKind == finding.StandsStill:
 		return n.problemCause()
 	case !n.Alive:
 		return s.absenceCause(n)
@@ -54,7 +53,7 @@ func (s *Cluster) nodeCause(n *Node) (none finding.Finding) {
 		return finding.New(finding.NodeStopping, "node %d was told to stop", n.ID)
 	case s.hasStaleReport(n):
 		return finding.New(finding.NodeSilent, "node %d has been %s: it is busy, or has just failed", n.ID, s.StateOf(n))
-	case n.Witness && n.problemKind() == finding.NodeJoining:
+	case n.Witness && n.ProblemKind == finding.NodeJoining:
 		return n.joinWait.cause(n.ID)
 	case n.Witness:
 		return none
@@ -66,13 +65,8 @@ func (s *Cluster) nodeCause(n *Node) (none finding.Finding) {
 	return s.lagCause(n)
 }
 
-// problemKind is the kind of n.Problem, "" if there is none.
-func (n *Node) problemKind() finding.Kind {
-	return cmp.Or(n.ProblemKind, finding.OfOlderProblem(n.Problem))
-}
-
 func (n *Node) problemCause() finding.Finding {
-	kind := n.problemKind()
+	kind := n.ProblemKind
 	if kind == finding.StandsStill {
 		return finding.New(kind, "node %d runs, but a Raft group makes no progress on it, for example because its disk has stalled", n.ID)
 	}
@@ -83,7 +77,7 @@ func (n *Node) problemCause() finding.Finding {
 // omits a wrong data_dir, which is the problem that the replacement solves.
 func (n *Node) awaitedCause() finding.Finding {
 	f := finding.New(finding.NodeAwaited, "node %d was added or replaced, and the new node has not joined", n.ID)
-	if n.problemKind() == finding.NotVoting {
+	if n.ProblemKind == finding.NotVoting {
 		return because(f, n.Problem)
 	}
 	return f
@@ -130,7 +124,7 @@ func (s *Cluster) withReplacementAdvice(n *Node, f finding.Finding) finding.Find
 }
 
 func brokerCause(n *Node) finding.Finding {
-	switch cmp.Or(n.Broker.Fault, finding.OfOlderBrokerError(n.Broker.Error)) {
+	switch n.Broker.Fault {
 	case finding.BrokerDown:
 		return finding.New(finding.BrokerDown, "node %d runs, but its broker does not: nothing listens at its broker.bootstrap_server", n.ID)
 	case finding.BrokerHangs:
@@ -142,12 +136,12 @@ func brokerCause(n *Node) finding.Finding {
 
 // lagCause explains why a running broker is behind.
 func (s *Cluster) lagCause(n *Node) (none finding.Finding) {
-	counted := s.Counted()
+	counted := s.Safety
 	isIncomplete := func(p safety.UnderReplicated) bool { return slices.Contains(p.Incomplete, n.ID) }
 	switch {
 	case counted.Tolerates < 0 || s.hasNoCompleteReplica() || n.diskIsFull() || s.hasAt(n.ID, finding.BrokerStuck) || s.has(finding.BatchRefused):
 		return none // waiting may not help, and another cause says why
-	case n.problemKind() == finding.NodeJoining:
+	case n.ProblemKind == finding.NodeJoining:
 		return n.joinWait.cause(n.ID)
 	case n.copies():
 		return finding.New(finding.Copying, "the broker of node %d is being filled: %s", n.ID, whyCopied(n.Recovery.Paths))
@@ -164,7 +158,7 @@ func (s *Cluster) lagCause(n *Node) (none finding.Finding) {
 // addStuck reports the partitions that keep failing on a broker that is up.
 func (s *Cluster) addStuck(n *Node) {
 	for _, m := range s.replicasOf(n) {
-		if m.stuck != "" && !finding.IsOlderRepairStep(m.stuck) {
+		if m.stuck != "" {
 			partition, reason, _ := strings.Cut(m.stuck, ": ")
 			f := finding.New(finding.BrokerStuck, "node %d cannot open or connect %s", n.ID, partition).At(n.ID)
 			s.addListedCause(because(f, reason), func(later finding.Finding) bool {

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -26,7 +27,7 @@ func (n *Node) StateText() string {
 		text = n.absence().String()
 	case n.State == NodeStopping:
 		text = "stopping"
-	case n.problemKind() == finding.StandsStill:
+	case n.ProblemKind == finding.StandsStill:
 		text = "stalled"
 	}
 
@@ -45,16 +46,13 @@ func (n *Node) StateText() string {
 // isOutside reports whether a node is running, but does not take part in the cluster. It does not consult the catalog, because a
 // node that restarts without a majority may not have read any of it.
 func (n *Node) isOutside() bool {
-	kind := n.problemKind()
+	kind := n.ProblemKind
 	return kind != "" && kind != finding.NodeJoining && kind != finding.NodeUnavailable && kind != finding.StandsStill
 }
 
-// absence returns n.Absence. The status of an older node has no such field, so the value is then derived from n.Silent.
+// absence returns n.Absence, or the zero value for a node that is up.
 func (n *Node) absence() *Absence {
-	if n.Absence != nil {
-		return n.Absence
-	}
-	return &Absence{Seconds: n.Silent.Seconds()}
+	return cmp.Or(n.Absence, &Absence{})
 }
 
 // DiskFree returns the free space of a node's fullest disk, "" if it is not known.

@@ -50,7 +50,7 @@ func TestFailedFlushIsAProblemForAsLongAsItLasts(t *testing.T) {
 
 // Both run and lack nothing, but their replicas do not count.
 func TestStoppingAndExcusedNodesAreProblems(t *testing.T) {
-	s := Cluster{Safety: new(safety.Report)}
+	s := Cluster{Safety: safety.Report{}}
 	s.addProblems(&Node{ID: 2, Alive: true, State: NodeStopping, Broker: Broker{State: "up"}})
 	s.addSafety(safety.Cluster{Groups: make([]safety.Group, 1), Nodes: []safety.Node{{ID: 1}, {ID: 2}, {ID: 3, Excused: true}, {ID: 4, Witness: true}}}, nil)
 

@@ -38,7 +38,7 @@ func (s *Cluster) quarantineCause(n *Node) finding.Finding {
 	switch {
 	case next != "":
 	case r.Stage == monitor.StageRequest:
-		return f // an older node does not say whether the request would decide a conflict
+		return f // without a step in the reason, the request could decide a conflict
 	case r.Stage == monitor.StageFrozen:
 		next = "keep that broker's data, and run lockstep verify; only if another node has a correct replica, " + advice.Rebuild(r.Topic, "--force")
 	default:

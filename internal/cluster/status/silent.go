@@ -23,7 +23,7 @@ func (s *Cluster) hasStaleReport(n *Node) bool {
 	// A node can return with an empty data_dir before its previous report has expired. Only that stale report puts it in a Raft
 	// group.
 	inGroup := func(m *Replica) bool { return m.Role == "leader" || m.Role == "follower" }
-	superseded := n.MustBeReplaced() && slices.ContainsFunc(s.replicasOf(n), inGroup) && s.Safety != nil && s.Safety.UnderReplicated == 0
+	superseded := n.MustBeReplaced() && slices.ContainsFunc(s.replicasOf(n), inGroup) && s.Safety.UnderReplicated == 0
 	return superseded || n.Silent > staleReportAfter
 }
 
@@ -37,7 +37,7 @@ func (s *Cluster) unlessStale(a Answer) Answer {
 }
 
 // MustBeReplaced reports whether a node runs with a data_dir that the cluster does not accept.
-func (n *Node) MustBeReplaced() bool { return n.problemKind() == finding.WrongDataDir }
+func (n *Node) MustBeReplaced() bool { return n.ProblemKind == finding.WrongDataDir }
 
 // isHidden reports whether the asked node cannot tell if n is running, because members send no announcements to a node that does not
 // take part in the cluster.

@@ -50,9 +50,9 @@ type Cluster struct {
 	Warnings []string `json:"warnings,omitempty"`
 	// Limits are the problems that only concern clients, such as a limit that refuses them.
 	Limits []string `json:"limits,omitempty"`
-	// Findings are everything that needs attention, the worst first. Only a node of an older release omits this list.
+	// Findings are everything that needs attention, the worst first.
 	//
-	// Shown covers such a node. Problems, Warnings and Limits hold the messages of the findings.
+	// Problems, Warnings and Limits hold the messages of the findings.
 	Findings []finding.Finding `json:"findings"`
 	Nodes    []Node            `json:"nodes"`  // the cluster's nodes
 	Groups   []Group           `json:"groups"` // the Raft groups, not the consumer groups
@@ -64,9 +64,7 @@ type Cluster struct {
 	Transactions Transactions   `json:"transactions,omitzero"` // the state of transactions in the cluster
 	ShareGroups  ShareGroups    `json:"share_groups,omitzero"` // a summary of the share groups
 	// Safety is the count of complete replicas, and of the failures that the cluster tolerates.
-	//
-	// It is nil in the status of an older node; see Counted.
-	Safety *safety.Report `json:"safety,omitempty"`
+	Safety safety.Report `json:"safety"`
 	// OneCopy is the list of reasons why acknowledged records may be on one disk only.
 	OneCopy []string `json:"one_copy,omitempty"`
 	// LogWait is present in a cluster with a witness, while the Raft logs grow because a broker is behind.
@@ -114,8 +112,8 @@ type Node struct {
 	Segments *monitor.SegmentsReport `json:"segments,omitempty"`
 	Rack     string                  `json:"rack,omitempty"` // the node.rack
 	State    NodeState               `json:"state"`          // "up", "stopping", "suspect" or "down"
-	// Exchange is whether a drained node's broker is being exchanged: "running", "none" or "unknown". It is unknown if the node runs
-	// an older release, or if no running node has heard from it.
+	// Exchange is whether a drained node's broker is being exchanged: "running", "none" or "unknown". It is unknown if no running
+	// node has heard from it.
 	Exchange monitor.ExchangeState `json:"exchange,omitempty"`
 	// Silent is the time since the node's last report in nanoseconds, or -1 if there was none.
 	Silent time.Duration `json:"silent_ns"`
@@ -123,7 +121,7 @@ type Node struct {
 	Absence *Absence `json:"absence,omitempty"`
 	// ClockOffset is how far the node's clock is ahead of the majority's.
 	ClockOffset *float64 `json:"clock_offset_seconds,omitempty"`
-	// Sync is the speed of the disk that holds data_dir. It is absent for a node that is down or runs an older release.
+	// Sync is the speed of the disk that holds data_dir. It is absent for a node that is down.
 	Sync *monitor.SyncReport `json:"sync,omitempty"`
 	// Losses is present for a node that has recently lost leadership because of a failure.
 	Losses monitor.LossReport `json:"leadership_losses,omitzero"`
@@ -199,7 +197,7 @@ func (r *Reporter) Status() Cluster {
 	rejected := r.rejectedPeers(announced)
 	replicas := safety.Observe(r.node, announced, published.View.CatalogReady)
 	out := r.describe(published, announced, rejected)
-	out.Safety = safety.Count(replicas)
+	out.Safety = *safety.Count(replicas)
 
 	// A finding is explained only by a cause that was added before it.
 	out.addOtherCluster(rejected)

@@ -45,18 +45,16 @@ type Summary struct {
 	Findings []finding.Finding // as of Cluster.Shown
 }
 
-// Summary uses only fields that are in the JSON, so that the command line and the status page agree. It also works on the status of
-// an older node.
+// Summary uses only fields that are in the JSON, so that the command line and the status page agree.
 func (s *Cluster) Summary() Summary {
-	s = s.withFindings()
 	if s.has(finding.TwoClusters) {
 		return s.twoClustersSummary()
 	}
 	return Summary{Records: s.unlessStale(s.records()), Clients: s.unlessStale(s.clients()), Findings: s.Shown()}
 }
 
-// Partitions counts the partitions of all topics. An older node reports only those that are not ready.
-func (s *Cluster) Partitions() int { return max(s.Counted().Total, s.NotReady) }
+// Partitions counts the partitions of all topics.
+func (s *Cluster) Partitions() int { return max(s.Safety.Total, s.NotReady) }
 
 func (s *Cluster) records() Answer {
 	answer := s.replicatedRecords()
@@ -119,10 +117,8 @@ func (s *Cluster) whyUncounted() string {
 	switch {
 	case s.AskedIsOutside():
 		return asked + " takes no part in the cluster" + s.askAnother()
-	case s.Counted().Tolerates < 0:
+	case s.Safety.Tolerates < 0:
 		return "the newest records may be only on the nodes that are missing, so keep their disks"
-	case s.Safety == nil:
-		return asked + " runs an older release, which does not count replicas"
 	case s.catalogIsStale() && (s.Safety.Total == 0 || s.Safety.Fewest > 0): // a lost replica is lost in any catalog
 		return asked + " may not know all topics yet"
 	}
@@ -141,7 +137,7 @@ func (s *Cluster) clients() Answer {
 	if s.AskedIsOutside() {
 		return Answer{LevelBad, unknown, "node " + itoa(s.NodeID) + " serves no clients" + s.askAnother()}
 	}
-	if !s.Counted().AnyMajority {
+	if !s.Safety.AnyMajority {
 		return s.clientsWithoutMajority()
 	}
 	if s.nodesWhere(func(n *Node) bool { return n.Broker.State == "up" }) == nil {
@@ -162,16 +158,13 @@ func (s *Cluster) clients() Answer {
 
 	total := s.Partitions()
 	online := fmt.Sprintf("%d of %d partitions are online", total-s.NotReady, total)
-	if s.Safety == nil {
-		online = fmt.Sprintf("%d partitions are offline", s.NotReady)
-	}
 
 	offline := s.has(finding.PartitionsOffline)
 	obstacles := s.obstacles()
 	switch {
-	case offline && s.NotReady == total && s.Safety != nil:
+	case offline && s.NotReady == total:
 		return Answer{LevelBad, notServed, online}
-	case total == 0 && s.Safety != nil && s.hidesTopics():
+	case total == 0 && s.hidesTopics():
 		return Answer{LevelBad, notServed, strings.Join(obstacles, "; ")}
 	case offline || obstacles != nil:
 		return Answer{LevelBad, "partly served", strings.Join(append(obstacles, online), "; ")}
@@ -228,7 +221,7 @@ func (s *Cluster) hidesTopics() bool {
 
 // catalogIsStale reports whether the asked node's catalog may be out of date. It is false in a healthy cluster, where the node is at
 // most a moment behind.
-func (s *Cluster) catalogIsStale() bool { return !s.Healthy && s.Safety != nil && !s.Safety.Current }
+func (s *Cluster) catalogIsStale() bool { return !s.Healthy && !s.Safety.Current }
 
 func (s *Cluster) hasCoordinator() bool { return len(s.Groups) > 0 && s.Groups[0].Leader > 0 }
 

@@ -143,7 +143,7 @@ func TestSummaryOfAWritePastTheCluster(t *testing.T) {
 // threeNodes is a healthy cluster as node 1 sees it.
 func threeNodes() status.Cluster {
 	s := status.Cluster{NodeID: 1, Groups: []status.Group{{Leader: 1}},
-		Safety: &safety.Report{Tolerates: 1, AnyMajority: true, Total: 4, Fewest: 3, Current: true}}
+		Safety: safety.Report{Tolerates: 1, AnyMajority: true, Total: 4, Fewest: 3, Current: true}}
 	for id := range int32(3) {
 		s.Nodes = append(s.Nodes, status.Node{ID: id + 1, Alive: true, Broker: status.Broker{State: "up"}})
 	}
@@ -176,6 +176,7 @@ func TestSummaryNamesTheCause(t *testing.T) {
 		}, []string{"records: AT RISK"}},
 		"report of a former data_dir": {func(s *status.Cluster) {
 			s.Nodes[1].Problem = "its data_dir is new; run `lockstep members replace 2`"
+			s.Nodes[1].ProblemKind = finding.WrongDataDir
 			s.Groups[0].Members = []status.Replica{{Node: 2, Role: "follower"}}
 		}, []string{"records: unknown.*node 2", "lost-machine.md"}},
 		"standstill": {func(s *status.Cluster) { s.Nodes[1].Problem, s.Nodes[1].ProblemKind = "WORDS", finding.StandsStill },
@@ -184,19 +185,22 @@ func TestSummaryNamesTheCause(t *testing.T) {
 			[]string{"AT RISK: partitions have only 1 replica", "!under-replicated"}},
 		"cut link": {func(s *status.Cluster) { s.Nodes[1] = status.Node{ID: 2, Absence: &status.Absence{HeardBy: 3}} },
 			[]string{"as node 1 sees it, which cannot count the replicas of node 2"}},
-		"stopped broker": {func(s *status.Cluster) { s.Nodes[1].Broker = status.Broker{State: "down", Error: "connection refused"} },
+		"stopped broker": {func(s *status.Cluster) {
+			s.Nodes[1].Broker = status.Broker{State: "down", Error: "connection refused", Fault: finding.BrokerDown}
+		},
 			[]string{"start Kafka there with its files"}},
 		"another's certificate": {func(s *status.Cluster) { s.Nodes[1] = absentNode(2, transport.FaultCertificate) },
 			[]string{"certificate is not accepted: REASON", "!lost-machine.md"}},
 		"own setting": {func(s *status.Cluster) {
 			s.Nodes[1] = absentNode(2, transport.FaultRefused)
 			s.Nodes[2] = absentNode(3, transport.FaultRefused)
-			s.Safety = &safety.Report{Tolerates: -1}
+			s.Safety = safety.Report{Tolerates: -1}
 		}, []string{"the problem is on node 1", "refused: REASON", "the other nodes serve the clients", "!lost-m"}},
 		"own data_dir": {func(s *status.Cluster) {
 			s.Nodes[0].Problem = "its data_dir is new; run `lockstep members replace 1`"
+			s.Nodes[0].ProblemKind = finding.WrongDataDir
 			s.Nodes[1] = absentNode(2, "")
-			s.Safety = &safety.Report{Tolerates: -1}
+			s.Safety = safety.Report{Tolerates: -1}
 		}, []string{"records: unknown.*ask another node", "1 causes", "its data_dir is new.* => .*keep the broker's data"}},
 		"broker's password": {func(s *status.Cluster) { s.Nodes[1].Broker = status.Broker{State: "down", Error: "SASL failed"} },
 			[]string{"cannot use its broker: SASL failed"}},
@@ -212,40 +216,40 @@ func TestSummaryNamesTheCause(t *testing.T) {
 			s.Nodes[0].Disk = &diskspace.Report{Low: true}
 			s.Nodes[2].Disk = s.Nodes[0].Disk
 		}, []string{"1 causes", "nodes 1 and 3 are full.*full-disk.md"}},
-		"refused producers": {func(s *status.Cluster) { s.Problems = []string{"producers are refused: 2 of 3 disks"} },
+		"refused producers": {func(s *status.Cluster) {
+			s.Add(finding.New(finding.ProducersRefused, "producers are refused: 2 of 3 disks"))
+		},
 			[]string{"partly served: producers are refused", "1 causes", "add space.*full-disk.md"}},
 		"a drain hides nothing": {func(s *status.Cluster) {
 			s.Nodes[1].Drained = true
-			s.Warnings = []string{"node 2 is drained, and leads only if no other node can: lockstep undrain 2 ends that"}
-			s.Problems = []string{`node 3: the certificate "CN=3" of raft.tls expired on 2020-01-01 00:00:00 UTC: replace it`}
+			s.Add(finding.New(finding.Drained, "node 2 is drained").WithNext("lockstep undrain 2 ends that"),
+				finding.New(finding.CertificateExpired, "node 3: the certificate of raft.tls expired on 2020-01-01 00:00:00 UTC"))
 		}, []string{"may affect clients", "expired on .* => renew it.*\n.*lockstep undrain 2"}},
-		"only a symptom": {func(s *status.Cluster) { s.Problems = []string{"group 1 has no leader"} },
+		"only a symptom": {func(s *status.Cluster) { s.Add(finding.New(finding.NoLeader, "group 1 has no leader")) },
 			[]string{"1 causes"}},
-		"shared broker": {func(s *status.Cluster) { s.Problems = []string{"nodes 1 and 2 have the same broker"} },
+		"shared broker": {func(s *status.Cluster) {
+			s.Add(finding.New(finding.SharedBroker, "nodes 1 and 2 have the same broker"))
+		},
 			[]string{"records: AT RISK"}},
 		"unread catalog": {func(s *status.Cluster) {
 			s.Safety.Current = false
-			s.Problems = []string{"node 1 has not caught up with Raft group 0"}
+			s.Add(finding.New(finding.ReplicaIncomplete, "node 1 has not caught up with Raft group 0"))
 		}, []string{"records: unknown", "clients: unknown"}},
 		"unadopted topics": {func(s *status.Cluster) { s.Unadopted = 2 },
 			[]string{"records: not all safe", "clients: partly served"}},
 		"every data_dir is new": {func(s *status.Cluster) {
 			s.Safety.Total = 0
-			s.Problems = []string{"the broker of node 1 holds 2 topics that an earlier lockstep cluster wrote and this one does not know (t): correct data_dir"}
+			s.Add(finding.New(finding.EarlierCluster, "the broker of node 1 holds 2 topics of an earlier cluster"))
 		}, []string{"records: not all safe", "clients: NOT SERVED", "=> if the nodes ran with another data_dir"}},
 		"saved records on a node that is down": {func(s *status.Cluster) {
 			s.Nodes[1] = absentNode(2, transport.FaultNoResponse)
 			s.Nodes[1].Absence.StrayRecords = 6
 		}, []string{"not all safe: .*only on node 2", "keep its disks", "!lost-machine.md"}},
-		"older node": {func(s *status.Cluster) {
-			s.Safety = nil
-			s.Nodes[1] = status.Node{ID: 2, Silent: 3 * time.Minute}
-		}, []string{"records: unknown.*older release", "clients: served", "node 2 is down for 3 min"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := threeNodes()
 			c.damage(&s)
-			if s.Problems == nil { // otherwise it is the status of an older node
+			if s.Findings == nil {
 				s.AddCauses()
 			}
 			summarizes(t, s, c.want...)

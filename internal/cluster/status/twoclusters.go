@@ -7,14 +7,14 @@ import (
 	"lockstep/internal/sys/finding"
 )
 
-func (n *Node) inOtherCluster() bool { return n.problemKind() == finding.TwoClusters }
+func (n *Node) inOtherCluster() bool { return n.ProblemKind == finding.TwoClusters }
 
 // addOtherCluster reports a split brain, with the members of the other cluster. It includes nodes that this cluster does not list,
 // because a node that bootstrapped a cluster alone does not list its peers.
 func (s *Cluster) addOtherCluster(rejected map[int32]finding.Reason) {
 	reasons := maps.Clone(rejected)
 	for i := range s.Nodes {
-		reasons[s.Nodes[i].ID] = finding.ReasonOf(s.Nodes[i].ProblemKind, s.Nodes[i].Problem)
+		reasons[s.Nodes[i].ID] = finding.Because(s.Nodes[i].ProblemKind, s.Nodes[i].Problem)
 	}
 	for _, id := range slices.Sorted(maps.Keys(reasons)) {
 		if why := reasons[id]; why.Kind == finding.TwoClusters {
@@ -32,7 +32,7 @@ func (s *Cluster) addTwoClusters(f finding.Finding) {
 // twoClustersSummary is the summary in a split brain. The usual answers assume a single cluster.
 func (s *Cluster) twoClustersSummary() Summary {
 	here := "node " + itoa(s.NodeID) + " reaches no majority of its own cluster"
-	if s.Counted().AnyMajority {
+	if s.Safety.AnyMajority {
 		here = "the cluster of node " + itoa(s.NodeID) + " has a majority"
 	}
 

@@ -33,8 +33,6 @@ type Settings struct {
 	GroupLimitReached     bool // the groups have used up their share of the catalog, so no group may be created
 	CatalogFull           bool // the whole catalog has reached its size limit, so nothing may make it larger
 
-	AllowsStaticStreams bool // streams groups may have static members: fsm.StaticStreamsLevel
-
 	BrokerSettings map[string]string // the brokers' combined settings, which are the defaults for group configs
 }
 

@@ -19,7 +19,6 @@ import (
 func (w *fixture) upgrade() {
 	s := testSettings
 	s.MaxSize, s.ConsumerMaxSize = 100, 100
-	s.AllowsStaticStreams = true
 	w.settings.Store(&s)
 	w.catalog.Catalog.FeatureLevel = fsm.ShareLevel
 }

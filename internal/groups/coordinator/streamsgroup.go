@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
@@ -101,11 +100,6 @@ func (s *streamsType) ownedPartitions(_ *Topics, h *ModernHeartbeat) []fsm.TP {
 }
 
 func (s *streamsType) admit(c *Coordinator, g *group, h *ModernHeartbeat, _ *consumers.ModernMember, _ bool) *refusal {
-	// An older release refuses static members, so the application would stop as soon as such a node became the coordinator.
-	if h.InstanceID != nil && h.MemberEpoch == joinEpoch && !c.settings().AllowsStaticStreams {
-		return refusalf(kerr.InvalidRequest, "Static membership is not supported until all nodes are upgraded.")
-	}
-
 	if rejection := s.planFor(c.topics).ValidateHeartbeat(h.streams); rejection != nil {
 		return &refusal{rejection.Code, rejection.Message}
 	}

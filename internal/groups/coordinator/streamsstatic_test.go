@@ -94,17 +94,6 @@ func TestShutdownEndsWhenAllStaticThreadsHaveStopped(t *testing.T) {
 	})
 }
 
-func TestStaticThreadIsRefusedUntilAllNodesAreUpgraded(t *testing.T) {
-	withFixture(t, func(w *fixture) {
-		w.enableStreams(true)
-		s := *w.settings.Load()
-		s.AllowsStaticStreams = false
-		w.settings.Store(&s)
-
-		w.staticThread("a", "first").expectStatus("INVALID_REQUEST")
-	})
-}
-
 // Static threads return in any process, responses are lost, and the coordinator changes.
 func TestNoTaskHasTwoStaticOwners(t *testing.T) {
 	for seed := range uint64(20) {

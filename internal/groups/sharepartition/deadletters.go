@@ -46,10 +46,10 @@ type letterWriter struct {
 	logged   bool      // that it is stuck
 }
 
-// hasDeadLetterTopic reports whether a share group has one, and every node can keep track of its letters.
+// hasDeadLetterTopic reports whether a share group has one.
 func (m *Manager) hasDeadLetterTopic(group string) (has bool) {
 	m.node.Catalog().Read(func(s *fsm.Group) {
-		has = s.Catalog.FeatureLevel >= fsm.DeadLetterLevel && s.Catalog.Consumers.Configs[group][groupconfig.DeadLetterTopic] != ""
+		has = s.Catalog.Consumers.Configs[group][groupconfig.DeadLetterTopic] != ""
 	})
 	return has
 }

@@ -5,15 +5,12 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"lockstep/fsm"
 	"lockstep/internal/adopt"
 	"lockstep/internal/cluster/status"
-	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/kafkaconfig/groupconfig"
-	"lockstep/internal/testkit/clustertest"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 )
@@ -140,21 +137,4 @@ func gzippedValues(size, n int) []byte {
 
 	b, _ := kafkawire.AppendBatch(nil, 1, records, -1, -1, -1)
 	return b
-}
-
-func TestDeadLettersNeedEveryNodeUpgraded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := clustertest.Running(t, func(c *clustertest.Config) { c.UnknownLevels = fsm.FeatureLevel - fsm.DeadLetterLevel + 1 })
-		r.LevelIs(r.Members[1], fsm.DeadLetterLevel-1)
-
-		c := r.Members[1].Cluster
-		for _, err := range []error{
-			c.AlterGroupConfig(r.Ctx(), "g", map[string]string{groupconfig.DeadLetterTopic: "dlq.jobs"}, nil),
-			c.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "dlq.jobs", Partitions: 1, Config: map[string]string{kafkaconfig.DeadLetterEnable: "true"}}),
-		} {
-			if !strings.Contains(fmt.Sprint(err), "upgrade") {
-				t.Errorf("beside an older build: %v", err)
-			}
-		}
-	})
 }

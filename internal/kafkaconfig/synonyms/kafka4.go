@@ -6,7 +6,7 @@ import (
 	"lockstep/internal/kafkaconfig"
 )
 
-// ForKafka4 returns a topic's configs with the same effect, under the names that Kafka 4 and older nodes know.
+// ForKafka4 returns a topic's configs with the same effect, under the names that Kafka 4 knows.
 func ForKafka4(config map[string]string) map[string]string {
 	out := maps.Clone(config)
 	SplitTimestampDifference(out, "")

@@ -41,6 +41,6 @@ const (
 	Unset = "lockstep.unset"
 	// RetentionUnknown is there if the broker does not say how long it keeps records, or is not trusted.
 	RetentionUnknown = "lockstep.retention.unknown"
-	// RequestBytes is the broker's socket.request.max.bytes. It is missing if the broker is not trusted, or its node is older.
+	// RequestBytes is the broker's socket.request.max.bytes. It is missing if the broker is not trusted.
 	RequestBytes = "lockstep.request.bytes"
 )

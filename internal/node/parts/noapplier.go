@@ -44,13 +44,12 @@ func (*noApplier) WhenBatchVisible(_ fsm.TP, _ int64, _ fsm.LogPosition, fn func
 	fn(apply.ErrNotOpen)
 }
 
-func (*noApplier) Damaged() []apply.Damage                                  { return nil }
-func (*noApplier) Verified(context.Context, uint64) []repair.PartitionProof { return nil }
-func (*noApplier) NoteAcknowledged(fsm.TP, int64) error                     { return errNoBroker }
-func (*noApplier) Rebuild(context.Context, uint64, rebuild.Options) error   { return errNoBroker }
-func (*noApplier) Dispensable(context.Context, uint64) []int32              { return nil }
-func (*noApplier) GivenUp(context.Context, fsm.LostRanges) (bool, error)    { return false, nil }
-func (*noApplier) ReleaseEmpty(context.Context, uint64) error               { return nil }
+func (*noApplier) Damaged() []apply.Damage                                { return nil }
+func (*noApplier) NoteAcknowledged(fsm.TP, int64) error                   { return errNoBroker }
+func (*noApplier) Rebuild(context.Context, uint64, rebuild.Options) error { return errNoBroker }
+func (*noApplier) Dispensable(context.Context, uint64) []int32            { return nil }
+func (*noApplier) GivenUp(context.Context, fsm.LostRanges) (bool, error)  { return false, nil }
+func (*noApplier) ReleaseEmpty(context.Context, uint64) error             { return nil }
 
 func (*noApplier) Refusals() []apply.Refusal                  { return nil }
 func (*noApplier) QuarantineRefused(apply.Batch, string) bool { return false }

@@ -122,7 +122,6 @@ func (p *Parts) limitState(cfg *requests.Config, n *raftnode.Node) {
 	}
 	cfg.StateSize = p.StateSize
 	p.StateSize.AgreedLimit = func() int { return p.Monitor.RetentionSettings().StateMemory }
-	p.StateSize.Upgrading = func() bool { return n.FeatureLevel() < fsm.EvictionLevel }
 	p.evictor = &statesize.Evictor{Meter: p.StateSize, Node: n, Away: p.Monitor.Away, Logger: cfg.Logger}
 }
 

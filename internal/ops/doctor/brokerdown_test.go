@@ -35,7 +35,7 @@ func TestStoppedBrokerWithAnEmptyDisk(t *testing.T) {
 }
 
 func TestNodeWithoutItsPeers(t *testing.T) {
-	st := status.Cluster{NodeID: 1, Safety: &safety.Report{Tolerates: -1},
+	st := status.Cluster{NodeID: 1, Safety: safety.Report{Tolerates: -1},
 		Findings: []finding.Finding{finding.New(finding.NoMajority, "the majority is lost")},
 		Nodes:    []status.Node{{ID: 1, Alive: true}, {ID: 2}, {ID: 3}}}
 	check := runningNodeCheck(func(context.Context) (*NodeReport, error) { return &NodeReport{Status: st}, nil }, nil)

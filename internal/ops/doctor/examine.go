@@ -45,7 +45,7 @@ func Examine(ctx context.Context, cfg configs.Config, others []string, commandCo
 	}
 	checks := append(nodeChecks(cfg, set), profileCheck(profile), segmentsCheck(cfg, set.local), loadedFilesCheck(cfg, set.local.Admin))
 	checks = append(checks, Check{"broker's release", func(ctx context.Context) []Finding { return releaseFindings(ctx, set.local.CheckRelease) }})
-	checks = append(checks, ignoredConfigsCheck(ignoredCheckName, set.local.Admin), leaderEpochsCheck(cfg.Admin), brokerFileCheck(cfg))
+	checks = append(checks, ignoredConfigsCheck(ignoredCheckName, set.local.Admin), brokerFileCheck(cfg))
 	if migrationPending(cfg) {
 		checks = append(checks, lostAPIsCheck(set.local.Offered))
 	}

@@ -193,7 +193,7 @@ func reachFindings(views map[int32]monitor.PeerReach, nodes []status.Node) (out 
 	for _, id := range slices.Sorted(maps.Keys(views)) {
 		v := views[id]
 		if v.Error != "" {
-			out = append(out, unknown("check that node's log; a node of an older version cannot be queried", "node %d does not say whether it reaches this one: %s", id, v.Error)...)
+			out = append(out, unknown("check that node's log", "node %d does not say whether it reaches this one: %s", id, v.Error)...)
 			continue
 		}
 		for _, addr := range slices.Sorted(maps.Keys(v.DialErrors)) {

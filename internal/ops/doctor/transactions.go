@@ -48,9 +48,8 @@ func (m *Migration) checkCommitsAtShutdown(ctx context.Context) []Finding {
 	switch {
 	case m.CheckCutOff == nil:
 		f.Next = stopProducers
-	case !m.WillCutOff && m.InContainer: // with --cut-off, the move.sh of 1.2.0 would pass without cutting off clients
-		f.Next = "use the move.sh of this release, with a Docker daemon that root can reach: run lockstep init with a new --dir, " +
-			"and init install with --force; or " + stopProducers
+	case !m.WillCutOff && m.InContainer:
+		f.Next = "use move.sh with a Docker daemon that root can reach; or " + stopProducers
 	case !m.WillCutOff:
 		f.Next = "use lockstep migrate; or pass --cut-off to doctor, and restart the broker with lockstep cut-off; or " + stopProducers
 	default:

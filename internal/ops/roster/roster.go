@@ -35,8 +35,6 @@ type Goal struct {
 	NoNew bool
 	// KeepMembers refuses a list that lacks a node which has come and is not leaving, before any request.
 	KeepMembers bool
-
-	oneAtATime bool // the cluster is below fsm.JoinPairLevel
 }
 
 // Step is what to do next. The zero Step means that the goal is reached.
@@ -82,7 +80,7 @@ func (g Goal) Next(members []status.Member) (Step, error) {
 	step := g.addition(members)
 	for _, m := range extra {
 		// If one of two new nodes were removed before its successor is added, the other one would get its vote alone.
-		successorFirst := step.Action != "" && g.joinAtOnce(members) > 1 && m.Raft != step.Node.Address
+		successorFirst := step.Action != "" && joinAtOnce(members) > 1 && m.Raft != step.Node.Address
 		if m.State != stateMember && !successorFirst || m.Witness && newWitness {
 			return removal(m), nil
 		}
@@ -161,9 +159,9 @@ func removal(m status.Member) Step {
 }
 
 // joinAtOnce returns how many nodes the cluster lets join at the same time; see fsm.Catalog.JoinsAfter.
-func (g Goal) joinAtOnce(members []status.Member) int {
+func joinAtOnce(members []status.Member) int {
 	full := slices.DeleteFunc(slices.Clone(members), func(m status.Member) bool { return m.State != stateMember })
-	if len(full) == 1 && !g.oneAtATime {
+	if len(full) == 1 {
 		return 2
 	}
 	return 1
@@ -180,7 +178,7 @@ func (g Goal) addition(members []status.Member) Step {
 	slices.SortFunc(nodes, func(a, b Node) int { return cmp.Compare(rank(a), rank(b)) })
 	var waits []string
 	for _, n := range nodes {
-		if len(waits) == g.joinAtOnce(members) {
+		if len(waits) == joinAtOnce(members) {
 			break
 		}
 

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"lockstep/fsm"
 	"lockstep/internal/admin"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
+	"lockstep/internal/sys/finding"
 )
 
 // cluster reads words such as 1, 2:joining and 3w. The first leads.
@@ -34,7 +34,6 @@ func cluster(text string) (members []status.Member) {
 
 func goal(list, flags string) Goal {
 	g := Goal{Add: flags != "only-remove", Remove: strings.HasSuffix(flags, "remove"), NoWait: flags == "no-wait", NoNew: strings.HasPrefix(flags, "no-new")}
-	g.oneAtATime = flags == "older"
 	g.KeepMembers = strings.HasPrefix(flags, "keep-members")
 	for _, m := range cluster(list) {
 		g.Nodes = append(g.Nodes, Node{ID: m.ID, Address: m.Raft, Witness: m.Witness})
@@ -49,7 +48,6 @@ func TestNext(t *testing.T) {
 		{"1", "1 2w 3", "", "add node 3"},
 		{"1 2:awaited", "1 2 3", "", "add node 3"},
 		{"1 2:joining", "1 2 3w", "", "add node 3"},
-		{"1 2:joining", "1 2 3", "older", "node 2 is joining"},
 		{"1 2:joining 3:awaited", "1 2 3 4 5", "", "node 2 is joining; node 3 has not joined"},
 		{"1 2 3 4:awaited", "1 2 3 4 5", "", "node 4 has not joined yet: start it at n4:7400; if it runs, open the nodes' ports (by default 7400 and 7501)"},
 		{"1 2:joining 3:awaited", "1 2 4", "remove", "add node 4"},
@@ -125,7 +123,6 @@ type fakeNode struct {
 	others  []status.Node
 	sick    atomic.Int32 // for so many more questions
 	refuse  int
-	level   int
 	orders  atomic.Int32
 }
 
@@ -133,12 +130,12 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var answer any = n.members
 	switch {
 	case r.URL.Path == "/status":
-		var problems []string
+		var findings []finding.Finding
 		if n.sick.Add(-1) >= 0 {
-			problems = []string{"it adopts"}
+			findings = []finding.Finding{finding.New(finding.Other, "it adopts")}
 		}
 		up := status.Node{ID: 1, Alive: true, Broker: status.Broker{State: "up"}}
-		answer = status.Cluster{NodeID: 1, FeatureLevel: n.level, Nodes: append([]status.Node{up}, n.others...), Healthy: problems == nil, Problems: problems}
+		answer = status.Cluster{NodeID: 1, Findings: findings, Nodes: append([]status.Node{up}, n.others...), Healthy: findings == nil}
 	case r.Method == http.MethodPost && n.refuse != 0:
 		w.WriteHeader(n.refuse)
 		answer = map[string]string{"error": "refused"}
@@ -222,10 +219,8 @@ func oneRound(t *testing.T, n *fakeNode) (accepted []int32, said string, percent
 }
 
 func TestTwoNodesAreAddedInOneRound(t *testing.T) {
-	for level, want := range map[int]string{fsm.JoinPairLevel: "[2 3]", fsm.JoinPairLevel - 1: "[2]"} {
-		if accepted, _, _ := oneRound(t, &fakeNode{members: cluster("1"), level: level}); fmt.Sprint(accepted) != want {
-			t.Errorf("at feature level %d it adds %v, want %s", level, accepted, want)
-		}
+	if accepted, _, _ := oneRound(t, &fakeNode{members: cluster("1")}); fmt.Sprint(accepted) != "[2 3]" {
+		t.Errorf("it adds %v", accepted)
 	}
 }
 
@@ -233,7 +228,7 @@ func TestBarShowsTheSlowerOfTwoCopies(t *testing.T) {
 	copying := func(id int32, percent, seconds float64) status.Node {
 		return status.Node{ID: id, Membership: "joining", Recovery: &monitor.RecoveryReport{Copy: &monitor.CopyReport{Percent: percent, Seconds: seconds}}}
 	}
-	n := &fakeNode{members: cluster("1 2:joining 3:joining"), level: fsm.JoinPairLevel, others: []status.Node{copying(2, 80, 20), copying(3, 20, 90)}}
+	n := &fakeNode{members: cluster("1 2:joining 3:joining"), others: []status.Node{copying(2, 80, 20), copying(3, 20, 90)}}
 	if _, said, percent := oneRound(t, n); percent != 50 || said != "about 90 s left: node 2 is joining; node 3 is joining" {
 		t.Errorf("it shows %d %%, and says %q", percent, said)
 	}

@@ -80,7 +80,6 @@ func (cfg Config) round(ctx context.Context, client *admin.Client) ([]status.Mem
 	}
 	cfg.filled.note(cfg.Goal.Nodes, members)
 	st, _, statusErr := client.Status(ctx, addr) // only an addition needs it; the next round asks again
-	cfg.Goal.oneAtATime = statusErr == nil && st.FeatureLevel < fsm.JoinPairLevel
 
 	step, err := cfg.Goal.Next(members)
 	switch {

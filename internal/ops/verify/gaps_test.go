@@ -15,8 +15,8 @@ func TestHoles(t *testing.T) {
 	var (
 		whole     = admin.PartitionInfo{}
 		onlyLost  = admin.PartitionInfo{Compacted: true, OnlyLost: true, Lost: lost}
-		compacted = admin.PartitionInfo{Compacted: true, ComparesKeys: true, Lost: lost}
-		unknown   = admin.PartitionInfo{Compacted: true, ComparesKeys: true, NoLongerCompacted: true}
+		compacted = admin.PartitionInfo{Compacted: true, Lost: lost}
+		unknown   = admin.PartitionInfo{Compacted: true, NoLongerCompacted: true}
 	)
 	for name, tc := range map[string]struct {
 		first, others admin.PartitionInfo

@@ -16,7 +16,7 @@ import (
 // index of a request is at most the index of its last entry (Raft paper, figure 2).
 //
 // A follower of the library commits whatever its own log has up to that index. Beyond the request, that may be the entries of a
-// deposed leader. The sender and the receiver both apply the limit, so that either may be of an older release.
+// deposed leader. The sender and the receiver both apply the limit.
 type commitLimit struct{ passAll }
 
 func (commitLimit) beforeSend(out *outgoing) error {

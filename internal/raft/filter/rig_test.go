@@ -59,7 +59,7 @@ func (r *rig) openPort(id int32, heartbeatTimeout time.Duration) *transport.Tran
 		addresses[id] = simnet.Address(id)
 	}
 
-	self := transport.Hello{ClusterID: "test", NodeID: id, Groups: 1, TimeoutNowTerm: true, HeartbeatTimeout: heartbeatTimeout, ReadLease: MaxReadLease}
+	self := transport.Hello{ClusterID: "test", NodeID: id, Groups: 1, HeartbeatTimeout: heartbeatTimeout, ReadLease: MaxReadLease}
 	port := transport.New(transport.Config{Self: self, Listen: addresses[id], Peers: addresses, Network: r.net.Host(id)}, admitAll{})
 	r.must(port.Open())
 	r.t.Cleanup(func() { r.must(port.Close()) })

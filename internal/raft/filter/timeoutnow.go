@@ -1,7 +1,6 @@
 package filter
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
@@ -30,12 +29,11 @@ func (f *timeoutNow) receive(in incoming, next receiver) (any, error) {
 		return next(in)
 	}
 
-	// An older build names no term. A later entry shows that the leader has given up the transfer and takes proposals again.
-	term := cmp.Or(req.Term, f.t.raft.CurrentTerm())
-	if !f.t.follows(req.ID, term) || req.Term != 0 && f.t.raft.LastIndex() > req.LastIndex {
+	// A later entry shows that the leader has given up the transfer and takes proposals again.
+	if !f.t.follows(req.ID, req.Term) || f.t.raft.LastIndex() > req.LastIndex {
 		return nil, errStaleTransfer
 	}
-	f.permitted.Store(term)
+	f.permitted.Store(req.Term)
 	return next(in)
 }
 

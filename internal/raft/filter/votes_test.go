@@ -126,11 +126,8 @@ func timeoutNowOfAnEarlierTerm(r *rig) error {
 
 func timeoutNowOfAFormerLeader(r *rig) error {
 	r.follow()
-	if r.obeys(2, 0, 0) || r.raft.CurrentTerm() != 3 {
+	if r.obeys(2, 3, r.raft.LastIndex()) || r.raft.CurrentTerm() != 3 {
 		return errors.New("a TimeoutNow of node 2 deposes node 3")
-	}
-	if !r.obeys(3, 0, 0) {
-		return errors.New("the TimeoutNow of a leader that names no term is ignored")
 	}
 	return nil
 }

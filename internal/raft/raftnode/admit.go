@@ -13,8 +13,7 @@ import (
 
 var errNotRegistered = errors.New("not registered yet")
 
-// errOtherRegistered is part of the error that refuses an unknown incarnation. Its text and the text of errNotRegistered must not
-// change, because older builds search for them.
+// errOtherRegistered is part of the error that refuses an unknown incarnation.
 var errOtherRegistered = finding.Mark(finding.WrongDataDir, errors.New("is registered: its data_dir is new"))
 
 // Admit implements transport.Gate. It checks a peer's recovery number, its release and its incarnation.
@@ -49,21 +48,6 @@ func (n *Node) Admit(peer transport.Hello, raftStream bool) error {
 	}
 	n.rejectedPeers.note(peer.NodeID, err)
 	return err
-}
-
-// checkRelease rejects a peer whose release is older than 1.0.0, for calls as well as for Raft. To such a peer this node is
-// therefore down, and it never receives an entry that it cannot read. Every release logs the reason for a rejected handshake.
-func (n *Node) checkRelease(peer transport.Hello) error {
-	if peer.LargeResponses { // every release from 1.0.0 on sets it, and no earlier one does
-		return nil
-	}
-
-	next := "upgrade every node to release 1.3.0 first, or stop all nodes and start them all with the new release"
-	if n.FeatureLevel() >= fsm.MinServingLevel {
-		next = fmt.Sprintf("start node %d with the release of the other nodes", peer.NodeID)
-	}
-	return finding.Mark(finding.OldRelease, fmt.Errorf("node %d runs a release before 1.0.0, which is too old for the release of node %d%s",
-		peer.NodeID, n.cfg.NodeID, advice.Next+next))
 }
 
 // checkRecovery rejects a node that missed a recovery of the cluster. It may hold records that the recovery discarded.

@@ -18,7 +18,7 @@ const alignPause = time.Second
 // term.
 func (g *Group) alignApplied(ctx context.Context) {
 	for g.appliedPastCommands() {
-		if g.canPad() && g.pad(ctx) == nil {
+		if g.pad(ctx) == nil {
 			return
 		}
 		if !watch.Pause(ctx, alignPause) {

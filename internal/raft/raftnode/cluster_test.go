@@ -15,7 +15,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
-	"lockstep/internal/sys/finding"
 	"lockstep/internal/testkit/simnet"
 	"lockstep/internal/testkit/testdir"
 )
@@ -214,17 +213,12 @@ func hasTopic(id uint64, name string) func(*fsm.Group) bool {
 	return func(s *fsm.Group) bool { t := s.Catalog.TopicByName(name); return t != nil && t.ID == id }
 }
 
-// waitProblem waits until the node reports a problem. Its kind must be the one that a peer reads from its words, if an older
-// node has relayed them.
+// waitProblem waits until the node reports a problem.
 func (c *testCluster) waitProblem(n *Node, part string) {
 	c.t.Helper()
 	c.eventually(fmt.Sprintf("node %d: problem %q", n.cfg.NodeID, part), func() (bool, string) {
 		return strings.Contains(n.Problem().Text, part), n.Problem().Text
 	})
-
-	if why := n.Problem(); why.Kind != finding.OfOlderProblem(why.Text) {
-		c.t.Errorf("node %d: the problem %q is of the kind %q", n.cfg.NodeID, why.Text, why.Kind)
-	}
 }
 
 // eventually polls ok. It is for conditions without a channel to wait on.

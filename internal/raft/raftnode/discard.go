@@ -27,9 +27,7 @@ func (n *Node) Discard(ctx context.Context, id int32) error {
 
 	var all error
 	for _, member := range slices.Sorted(maps.Keys(errs)) {
-		if !errors.Is(errs[member], transport.ErrUnknownMethod) { // an older build does not record other clusters
-			all = errors.Join(all, fmt.Errorf("node %d was not notified: %w", member, errs[member]))
-		}
+		all = errors.Join(all, fmt.Errorf("node %d was not notified: %w", member, errs[member]))
 	}
 	return all
 }

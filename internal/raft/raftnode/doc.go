@@ -56,7 +56,7 @@
 // Heartbeats continue while Raft's main loop hangs, and while only small packets pass the network. The node therefore sends the
 // loop an empty request four times a second, and watches its indexes. A leader steps down if the loop has not moved for 1 s, or if
 // no entry has committed for 1.25 s. It does so only if two polls in a row show that a majority without it responds to heartbeats,
-// is four times as fast, and is not busy with entries. Followers of older releases cannot answer the poll; with them, the loop must
+// is four times as fast, and is not busy with entries. If a follower does not answer the poll, the loop must
 // stall for 5 s. The former leader has the longest log, so it requests no pre-votes until the others have had their turn.
 //
 // A node reports a group as stalled after 3 s without progress, or after four of its usual fsyncs. Status then no longer counts the

@@ -164,7 +164,7 @@ func (n *Node) noteOutcome(id int32, a joinResponse, err error) {
 		f.blockers[id] = bootstrapBlocker{why: notVoting(fmt.Sprintf("node %d is a member of a cluster, but no longer responds; this node will not bootstrap a second cluster"+
 			advice.Next+"start node %[1]d again", id))}
 	case err == nil && a.Objection != "":
-		f.blockers[id] = bootstrapBlocker{why: finding.ReasonOf(a.ObjectionKind, a.Objection).After(fmt.Sprintf("node %d says: ", id)), waits: a.Waits}
+		f.blockers[id] = bootstrapBlocker{why: finding.Because(a.ObjectionKind, a.Objection).After(fmt.Sprintf("node %d says: ", id)), waits: a.Waits}
 	case isRefusal(err):
 		if refused := (*transport.RefusedError)(nil); errors.As(err, &refused) {
 			err = refused

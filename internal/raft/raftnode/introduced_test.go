@@ -128,7 +128,7 @@ func TestIntroductionsEndWhenAKnownNodeLeads(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
 		c.start(1, 2, 3)
 		c.waitReady()
-		n, stranger := c.nodes[1], transport.Hello{NodeID: 9, Incarnation: "nine", LargeResponses: true}
+		n, stranger := c.nodes[1], transport.Hello{NodeID: 9, Incarnation: "nine", FeatureLevel: fsm.FeatureLevel}
 		claim := joinRequest{Node: fsm.CatalogNode{Raft: simnet.Address(9)}, Cluster: clusterSummary{Knows: n.Incarnation(), Catalog: 1 << 40}}
 		n.noteNewerMember(stranger, claim)
 		if n.Admit(stranger, true) == nil {

@@ -48,7 +48,7 @@ type joinRequest struct {
 	// Compares is set by a member that only wants the responder's Cluster summary, to detect a split brain.
 	Compares bool           `json:"compares,omitempty"`
 	Cluster  clusterSummary `json:"cluster,omitzero"`
-	// Known has the incarnations that the caller knows, if Compares is set. Older builds send none.
+	// Known has the incarnations that the caller knows, if Compares is set.
 	Known map[int32]string `json:"known,omitempty"`
 }
 
@@ -69,7 +69,7 @@ type joinResponse struct {
 	KnowsNone  bool `json:"knows_none,omitempty"`
 
 	Known map[int32]string `json:"known,omitempty"`
-	// Addresses are those of the known nodes, because the caller's raft.peers may not list the leader. Older builds send none.
+	// Addresses are those of the known nodes, because the caller's raft.peers may not list the leader.
 	Addresses map[int32]string `json:"addresses,omitempty"`
 	// Catalog is the responder's catalog version. If two responses disagree, the newer one wins.
 	Catalog uint64 `json:"catalog,omitempty"`
@@ -80,7 +80,7 @@ type joinResponse struct {
 	// Server is the caller's id in the groups' configurations.
 	Server string `json:"server,omitempty"`
 	// FirstConfiguration has the addresses of the bootstrap nodes, from the first entry of the responder's logs. It is sent until
-	// the catalog has its first version. Older builds send none.
+	// the catalog has its first version.
 	FirstConfiguration map[int32]string `json:"first_configuration,omitempty"`
 	// HasMajority: the member has been in contact with a majority recently.
 	HasMajority bool `json:"has_majority,omitempty"`
@@ -231,7 +231,7 @@ func admissionFrom(responses map[int32]joinResponse) (admission *joinResponse, p
 	if refusal == nil || admission != nil && refusal.Catalog != 0 && admission.newerThan(refusal) {
 		return admission, finding.Reason{}
 	}
-	return nil, finding.ReasonOf(refusal.ProblemKind, refusal.Problem).After(fmt.Sprintf("node %d says: ", refusedBy))
+	return nil, finding.Because(refusal.ProblemKind, refusal.Problem).After(fmt.Sprintf("node %d says: ", refusedBy))
 }
 
 func (r *joinResponse) setProblem(why finding.Reason) {
@@ -266,13 +266,8 @@ func (n *Node) ask(ctx context.Context, id int32, enter bool) (joinResponse, err
 	return a, err
 }
 
-// callJoin sends a join request. If the response has no ProblemKind, it derives KnowsOther and KnowsNone from the problem's text.
 func (n *Node) callJoin(ctx context.Context, id int32, request joinRequest) (joinResponse, error) {
-	a, err := peercall.Ask[joinResponse](ctx, n.transport, id, transport.MethodJoin, request)
-	if a.ProblemKind == "" {
-		a.KnowsOther, a.KnowsNone = finding.OfOlderJoinProblem(a.Problem)
-	}
-	return a, err
+	return peercall.Ask[joinResponse](ctx, n.transport, id, transport.MethodJoin, request)
 }
 
 // bootstrapCluster bootstraps this node. Any number of nodes may do so, because all write the same initial configuration.

@@ -44,12 +44,12 @@ func (g *Group) ExpiryStep() time.Duration { return g.n.cfg.Retention.ageStep() 
 // entries are never trimmed and only an append seals a segment. This node must be a server of the group.
 func (g *Group) PadLog(ctx context.Context) error {
 	i := g.running.Load()
-	if i == nil || !g.canPad() {
+	if i == nil {
 		return nil
 	}
 
 	// A follower waits twice as long, so that normally the leader pads the log. The follower cannot rely on the leader, which may
-	// run an older build or have settings that need less padding.
+	// have settings that need less padding.
 	minAge := g.ExpiryStep()
 	if g.Leading.Get() == nil {
 		minAge *= 2
@@ -68,8 +68,6 @@ func (g *Group) PadLog(ctx context.Context) error {
 	}
 	return nil
 }
-
-func (g *Group) canPad() bool { return g.n.FeatureLevel() >= fsm.IdentityLevel }
 
 // pad commits a command that is harmless at any time. Raft's own empty entries would move no checkpoint.
 func (g *Group) pad(ctx context.Context) error {
@@ -119,7 +117,7 @@ func (g *Group) EraseLog(ctx context.Context) error {
 // nothing unless their replicas are complete. durable has the same meaning as for ExpireLog.
 func (g *Group) SnapshotForNewServer(ctx context.Context, durable uint64) error {
 	i := g.running.Load()
-	if i == nil || !g.canPad() || g.expiryLimit(i.stores.disk, durable) < bootstrapIndex {
+	if i == nil || g.expiryLimit(i.stores.disk, durable) < bootstrapIndex {
 		return nil
 	}
 

@@ -121,7 +121,7 @@ func (n *Node) Init() error {
 
 func (n *Node) transportConfig(id *identity) transport.Config {
 	cfg := transport.Config{
-		Self: transport.Hello{ClusterID: n.cfg.ClusterID, NodeID: n.cfg.NodeID, Incarnation: id.Incarnation, LargeResponses: true, RaftProgress: true, TimeoutNowTerm: true,
+		Self: transport.Hello{ClusterID: n.cfg.ClusterID, NodeID: n.cfg.NodeID, Incarnation: id.Incarnation, FeatureLevel: fsm.FeatureLevel,
 			Groups: int(n.cfg.Groups), Version: n.cfg.Version, Recovery: id.Recovery,
 			HeartbeatTimeout: n.cfg.Timing.HeartbeatTimeout, ReadLease: n.cfg.Timing.readLease()},
 		Describe: n.describe, Unlisted: n.admitUnlisted,

@@ -7,21 +7,44 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lockstep/fsm"
 	"lockstep/internal/sys/finding"
 	"lockstep/transport"
 )
 
-// beforeStableRelease makes a node's handshake that of a release before 1.0.0.
-var beforeStableRelease = testHooks{hello: func(h *transport.Hello) { h.LargeResponses = false }}
+// ofRelease makes a node's handshake that of a release which sends no feature level.
+func ofRelease(version string) testHooks {
+	return testHooks{hello: func(h *transport.Hello) {
+		h.Version = version
+		h.FeatureLevel = 0
+	}}
+}
 
-func TestPeerBeforeTheFirstStableReleaseIsRejected(t *testing.T) {
+func TestWhichPeersAreNewEnough(t *testing.T) {
+	for _, c := range []struct {
+		peer transport.Hello
+		want bool
+	}{
+		{transport.Hello{Version: "dev"}, false}, // as before 1.0.0
+		{transport.Hello{Version: "1.3.0"}, false},
+		{transport.Hello{Version: "1.4.0"}, true},
+		{transport.Hello{Version: "0.0.0~custom", FeatureLevel: fsm.FeatureLevel}, true},
+		{transport.Hello{Version: "2.0.0", FeatureLevel: fsm.FeatureLevel + 1}, true},
+	} {
+		if got := supportsMinLevel(c.peer); got != c.want {
+			t.Errorf("%+v: %t", c.peer, got)
+		}
+	}
+}
+
+func TestPeerBeforeThePreviousReleaseIsRejected(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
 		c.start(1, 2, 3)
 		c.waitReady()
 		c.stop(3)
-		c.startHooked(3, beforeStableRelease)
+		c.startHooked(3, ofRelease("1.3.0"))
 
 		c.eventually("node 1 lists node 3 as rejected", func() (bool, string) {
 			why := c.nodes[1].RejectedPeers()[3]
@@ -29,13 +52,13 @@ func TestPeerBeforeTheFirstStableReleaseIsRejected(t *testing.T) {
 		})
 		for _, call := range [][2]int32{{1, 3}, {3, 1}} {
 			_, err := c.nodes[call[0]].Call(c.ctx(), call[1], transport.MethodJoin, []byte("{}"))
-			if !isRefusal(err) || !strings.Contains(err.Error(), "upgrade every node to release 1.3.0 first, or stop all nodes") {
+			if !isRefusal(err) || !strings.Contains(err.Error(), "upgrade every node to release 1.4.0 first, or stop all nodes") {
 				t.Errorf("node %d calls node %d: %v", call[0], call[1], err)
 			}
 		}
 
 		c.stop(3)
-		c.start(3)
+		c.startHooked(3, ofRelease("1.4.0"))
 		c.waitReady()
 		c.eventually("node 1 admits the upgraded node", func() (bool, string) {
 			why := c.nodes[1].RejectedPeers()[3]
@@ -45,7 +68,7 @@ func TestPeerBeforeTheFirstStableReleaseIsRejected(t *testing.T) {
 }
 
 // Two empty nodes are a majority, but the node that they reject may have the state of a cluster.
-func TestNoClusterIsFoundedBesideAPeerBeforeTheFirstStableRelease(t *testing.T) {
+func TestNoClusterIsFoundedBesideAPeerBeforeThePreviousRelease(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
@@ -58,11 +81,11 @@ func TestNoClusterIsFoundedBesideAPeerBeforeTheFirstStableRelease(t *testing.T) 
 			}
 		}
 
-		c.startHooked(3, beforeStableRelease)
+		c.startHooked(3, ofRelease("1.3.0"))
 		c.start(1, 2)
 		<-time.After(time.Minute)
 		for _, id := range []int32{1, 2} {
-			if n := c.nodes[id]; n.Member() || !strings.Contains(n.Problem().Text, "node 3 runs a release before 1.0.0") {
+			if n := c.nodes[id]; n.Member() || !strings.Contains(n.Problem().Text, `node 3 has version "1.3.0"`) {
 				t.Errorf("node %d is a member: %t, and says %q", id, n.Member(), n.Problem().Text)
 			}
 		}

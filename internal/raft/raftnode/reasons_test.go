@@ -9,8 +9,7 @@ import (
 	"lockstep/transport"
 )
 
-// Today's nodes read the fields, and older ones the words.
-func TestJoinResponseSaysItsReasonBothWays(t *testing.T) {
+func TestJoinResponseClassifiesItsReason(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
@@ -26,9 +25,6 @@ func TestJoinResponseSaysItsReasonBothWays(t *testing.T) {
 
 			if a.ProblemKind != want || a.KnowsOther != (caller == 3) || a.KnowsNone != (caller == 9) {
 				t.Errorf("node %d gets %s", caller, raw)
-			}
-			if other, none := finding.OfOlderJoinProblem(a.Problem); other != a.KnowsOther || none != a.KnowsNone {
-				t.Errorf("an older node misreads %q", a.Problem)
 			}
 		}
 	})

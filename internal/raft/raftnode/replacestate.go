@@ -123,8 +123,5 @@ func (g *Group) SaveState(ctx context.Context) error {
 
 // Advance asks the leader to commit an entry that has no effect.
 func (g *Group) Advance(ctx context.Context) error {
-	if !g.canPad() {
-		return nil
-	}
 	return g.pad(ctx)
 }

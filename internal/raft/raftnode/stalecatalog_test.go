@@ -100,7 +100,7 @@ func TestUnappliedRegistrationIsAdmitted(t *testing.T) {
 		}
 		incarnation := c.nodes[3].Incarnation()
 		c.waitState(c.nodes[1].Catalog(), "node 1 reads of it", func(s *fsm.Group) bool { n := s.Catalog.Nodes[3]; return n != nil && n.Incarnation == incarnation })
-		old := transport.Hello{NodeID: 3, Incarnation: before.Known[3], LargeResponses: true}
+		old := transport.Hello{NodeID: 3, Incarnation: before.Known[3], FeatureLevel: fsm.FeatureLevel}
 		if err := c.nodes[1].Admit(old, true); err == nil {
 			t.Error("the old incarnation is admitted")
 		}
@@ -127,7 +127,7 @@ func TestNodeReplacedTwiceStaysOut(t *testing.T) {
 		if id, err := loadIdentity(c.dataDir(3), "test", 3, 2); err != nil || !id.wasRemoved(3, oldest) || id.Catalog == 0 {
 			t.Errorf("the newest node knows %+v, %v", id, err)
 		}
-		for _, h := range []transport.Hello{{NodeID: 3, Incarnation: oldest, LargeResponses: true}, {NodeID: 3, Incarnation: oldest, Recovery: 1, LargeResponses: true}} {
+		for _, h := range []transport.Hello{{NodeID: 3, Incarnation: oldest, FeatureLevel: fsm.FeatureLevel}, {NodeID: 3, Incarnation: oldest, Recovery: 1, FeatureLevel: fsm.FeatureLevel}} {
 			if err := via.Admit(h, true); err == nil || !strings.Contains(err.Error(), "move it aside") {
 				t.Errorf("%+v hears %v", h, err)
 			}

@@ -24,8 +24,8 @@ const (
 	// stepDownUncommittedAfter is how long pending entries may stay uncommitted. It covers a network in which heartbeats reach a
 	// majority, but entries do not.
 	stepDownUncommittedAfter = 1250 * time.Millisecond
-	// stepDownWithOlderPeersAfter is the stall that is required if a follower runs an older release, which cannot report its health.
-	stepDownWithOlderPeersAfter = 5 * time.Second
+	// stepDownWithoutReportAfter is the stall that is required if a follower does not report its health.
+	stepDownWithoutReportAfter = 5 * time.Second
 
 	// minFollowerSpeedup is how much faster a follower must be for a stalled leader to step down. Without this margin, a stall of
 	// shared storage would cause needless elections.
@@ -143,10 +143,10 @@ func (m *stepDownMonitor) hasHealthyMajority(ctx context.Context, term uint64, s
 // isHealthyFollower reports whether a follower would make a better leader, given its response p to the poll or the poll's error.
 func (m *stepDownMonitor) isHealthyFollower(id int32, p groupPace, err error, stalledFor, uncommitted time.Duration) bool {
 	if _, refused := errors.AsType[*transport.RemoteError](err); refused {
-		return stalledFor >= stepDownWithOlderPeersAfter
+		return stalledFor >= stepDownWithoutReportAfter
 	}
 	if err != nil { // the network may pass only small packets, such as heartbeats
-		return time.Since(m.slowAt[id]) > slowReportValidFor && (uncommitted >= stepDownUncommittedAfter || stalledFor >= stepDownWithOlderPeersAfter)
+		return time.Since(m.slowAt[id]) > slowReportValidFor && (uncommitted >= stepDownUncommittedAfter || stalledFor >= stepDownWithoutReportAfter)
 	}
 
 	waited := stalledFor

@@ -190,7 +190,7 @@ type transferNote struct {
 	From  int32     `json:"from"`
 	To    int32     `json:"to"`
 	Why   string    `json:"why"`
-	Fault bool      `json:"fault,omitempty"` // see TransferUnplanned; older builds send none
+	Fault bool      `json:"fault,omitempty"` // see TransferUnplanned
 	at    time.Time // when this node received it
 }
 

@@ -21,7 +21,7 @@ import (
 // compareEvery is the pause between two comparisons with a peer.
 const compareEvery = 2 * time.Second
 
-// clusterSummary is what a member tells a peer about its cluster. Older builds send none.
+// clusterSummary is what a member tells a peer about its cluster.
 type clusterSummary struct {
 	Seed  fsm.TopicSeed `json:"seed,omitempty"`  // 0 if it is not known yet
 	Knows string        `json:"knows,omitempty"` // the receiver's incarnation, as the sender knows it
@@ -95,7 +95,7 @@ func (n *Node) seedDiffers(peer int32, incarnation string, s clusterSummary) boo
 	return s.Knows != n.Incarnation() || n.checkIdentity(peer, incarnation) != nil
 }
 
-// isOfOtherCluster reports whether a peer's response comes from another cluster. An older build sends no seed, so the incarnations
+// isOfOtherCluster reports whether a peer's response comes from another cluster. A new cluster has no seed yet, so the incarnations
 // must decide. Within one cluster, a bootstrap node has no earlier incarnation, and a replacement knows the incarnation that it
 // replaced.
 func (n *Node) isOfOtherCluster(peer int32, a joinResponse) bool {

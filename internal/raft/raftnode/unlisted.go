@@ -39,7 +39,7 @@ func (n *Node) admitUnlisted(peer transport.Hello) bool {
 	return own != 0 && peer.Seed != 0 && fsm.TopicSeed(peer.Seed) != own || n.mayKnowNewerMembers(peer, peer.Catalog)
 }
 
-// noteUnlisted blocks the bootstrap until the caller reports that it has no state. An older build never reports this.
+// noteUnlisted blocks the bootstrap until the caller reports that it has no state.
 func (f *bootstrapState) noteUnlisted(peer transport.Hello) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

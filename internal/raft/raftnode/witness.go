@@ -70,7 +70,7 @@ func (n *Node) Excused() []int32 {
 // submitRegistration registers a node in the catalog. The catalog of a new cluster would reject a witness until its feature
 // level has risen, and the witness would take that for a final answer.
 func (n *Node) submitRegistration(ctx context.Context, node fsm.CatalogNode) (fsm.Result, error) {
-	if node.Witness && n.FeatureLevel() < fsm.WitnessLevel {
+	if node.Witness && n.FeatureLevel() < fsm.MinServingLevel {
 		return fsm.Result{}, errors.New("the cluster has not finished its start")
 	}
 	return n.Submit(ctx, fsm.CatalogGroup, fsm.Control(fsm.KindRegisterNode, fsm.RegisterNode{Node: node}))

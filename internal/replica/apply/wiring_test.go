@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"reflect"
+	"slices"
 	"sync"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"lockstep/internal/replica/rebuild"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/replica/saved"
+	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 )
 
@@ -162,4 +164,22 @@ func (noPeers) Fill(ctx context.Context, p repair.CopyTarget, _ int64, _ kafkawi
 func (noPeers) ProveKeys(ctx context.Context, _ repair.CopyTarget) error {
 	<-ctx.Done()
 	return context.Cause(ctx)
+}
+
+// Verified repeats Verify until a topic is read up to its present log ends, or the context ends.
+func (w *wired) Verified(ctx context.Context, topic uint64) []repair.PartitionProof {
+	var logs []repair.LogToVerify
+	for _, replica := range w.Rebuilder.Replicas.OfTopic(topic) {
+		if want := replica.Committed(); want != nil {
+			logs = append(logs, repair.LogToVerify{TP: replica.TP(), End: want.NextOffset})
+		}
+	}
+
+	for began := time.Now(); ; {
+		proofs := w.Verify(ctx, repair.VerifyRequest{Waited: time.Since(began), Logs: logs}).Proofs[topic]
+		pending := slices.ContainsFunc(proofs, func(p repair.PartitionProof) bool { return p.Pending })
+		if !pending || !watch.Pause(ctx, 100*time.Millisecond) {
+			return proofs
+		}
+	}
 }

@@ -9,7 +9,7 @@ import (
 	"lockstep/internal/kafkaconfig/synonyms"
 )
 
-// ConfigToAdopt returns the topic's configs under the names that they were set with. Older nodes send and read only Config.
+// ConfigToAdopt returns the topic's configs under the names that they were set with. Declared is nil if Config has those.
 func (c *Content) ConfigToAdopt() map[string]string {
 	if c.Declared == nil {
 		return c.Config

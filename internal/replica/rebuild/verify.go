@@ -2,12 +2,9 @@ package rebuild
 
 import (
 	"context"
-	"slices"
-	"time"
 
 	"lockstep/fsm"
 	"lockstep/internal/replica/repair"
-	"lockstep/internal/sys/watch"
 )
 
 // Verify is repair.Scrubber.Verify for this node's replicas.
@@ -31,24 +28,5 @@ func (r *Rebuilder) explain(ctx context.Context, replica repair.Replica, p *repa
 		p.Dispensable = r.isDispensable(ctx, replica)
 	} else {
 		p.Filling = !s.Refused && !s.Closed
-	}
-}
-
-// Verified repeats Verify until a topic is read up to its present log ends, or the context ends. Nodes of older builds ask
-// in this way.
-func (r *Rebuilder) Verified(ctx context.Context, topic uint64) []repair.PartitionProof {
-	var logs []repair.LogToVerify
-	for _, replica := range r.Replicas.OfTopic(topic) {
-		if want := replica.Committed(); want != nil {
-			logs = append(logs, repair.LogToVerify{TP: replica.TP(), End: want.NextOffset})
-		}
-	}
-
-	for began := time.Now(); ; {
-		proofs := r.Verify(ctx, repair.VerifyRequest{Waited: time.Since(began), Logs: logs}).Proofs[topic]
-		pending := slices.ContainsFunc(proofs, func(p repair.PartitionProof) bool { return p.Pending })
-		if !pending || !watch.Pause(ctx, 100*time.Millisecond) {
-			return proofs
-		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // Next separates a cause from its next step, which ends the message. The separator is part of the text, because only the text
-// reaches lockstep status: an error is wrapped in other errors, stored in data_dir, and relayed by nodes of older releases.
+// reaches lockstep status: an error is wrapped in other errors, stored in data_dir, and relayed by other nodes.
 const Next = "; next: "
 
 // Split returns the cause and the next step of a message. next is empty if the message has none.

@@ -86,13 +86,13 @@ func (f Finding) WithPage(page string) Finding {
 	return f
 }
 
-// String returns the finding as one message. Older releases treat the text after the first semicolon as the next step.
+// String returns the finding as one message.
 func (f Finding) String() string { return f.What + "; " + f.Next }
 
 // Step returns the next step with its page.
 func (f Finding) Step() string { return f.Next + "; see " + f.Page }
 
-// Messages converts findings to the two lists of messages that older releases read: problems, which affect health, and warnings.
+// Messages converts findings to two lists of messages: problems, which affect health, and warnings.
 func Messages(all []Finding) (problems, warnings []string) {
 	for _, f := range all {
 		if f.Level == Warning {

@@ -5,7 +5,7 @@ import "slices"
 // Kind says what a finding is about. Scripts rely on kinds, so a released one keeps its name and its meaning.
 type Kind string
 
-// Other is the kind of a message from an older release that this release cannot classify.
+// Other describes a kind that this release does not know.
 const Other Kind = "other"
 
 const (
@@ -22,7 +22,7 @@ type Description struct {
 	Page    string
 }
 
-var other = Description{Other, Problem, "A node of an older release reports something that has no kind.",
+var other = Description{Other, Problem, "A node of a newer release reports a kind that this release does not know.",
 	"if the problem persists, run lockstep doctor on each affected machine",
 	troubleshooting}
 
@@ -43,7 +43,7 @@ func Sections() []Section {
 		{"Access", ofAccess},
 		{"Applications", ofClients},
 		{"The backup", ofBackup},
-		{"Older releases", []Description{other}},
+		{"Other releases", []Description{other}},
 	}
 }
 

@@ -16,14 +16,6 @@ func Because(kind Kind, text string) Reason {
 	return Reason{kind, text}
 }
 
-// ReasonOf builds a reason from the kind and the text that a peer has sent. An older node sends no kind, so its text is classified.
-func ReasonOf(kind Kind, text string) Reason {
-	if kind == "" {
-		kind = OfOlderProblem(text)
-	}
-	return Because(kind, text)
-}
-
 // After returns the reason with a prefix, such as the node that reported it.
 func (r Reason) After(prefix string) Reason { return Reason{r.Kind, prefix + r.Text} }
 

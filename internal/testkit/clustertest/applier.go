@@ -162,7 +162,7 @@ func (a *FakeApplier) Damaged() []apply.Damage {
 	return slices.Clone(a.Damage)
 }
 
-func (a *FakeApplier) Verified(ctx context.Context, _ uint64) []repair.PartitionProof {
+func (a *FakeApplier) proofs(ctx context.Context) []repair.PartitionProof {
 	a.Mu.Lock()
 	a.Replica.Asked++
 	proofs, silent := slices.Clone(a.Proofs), a.Replica.Silent

@@ -15,7 +15,7 @@ func (a *FakeApplier) Verify(ctx context.Context, req repair.VerifyRequest) repa
 		return respond(ctx, req)
 	}
 
-	proofs := a.Verified(ctx, 0)
+	proofs := a.proofs(ctx)
 	response := repair.VerifyResponse{Proofs: make(map[uint64][]repair.PartitionProof)}
 	for _, l := range req.Logs {
 		response.Proofs[l.TP.Topic] = proofs

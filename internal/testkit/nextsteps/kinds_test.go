@@ -61,7 +61,7 @@ var notShown = map[finding.Kind]string{
 	finding.TopicDefaults:        "the fake brokers have no configs",
 	finding.LogOutputBlocked:     "the simulated nodes write their logs to no output",
 	finding.OldRelease:           "it needs a binary from before 1.0.0",
-	finding.Other:                "only releases up to 1.1.0 send messages without a kind",
+	finding.Other:                "only a newer release sends a kind that this one does not know",
 }
 
 const (

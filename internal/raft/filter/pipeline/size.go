@@ -65,7 +65,7 @@ func (l *Leader) fillFor(node int32) int {
 }
 
 // adaptFill adjusts a follower's fill size after a request that followed a successful request. A filled request may time out
-// although it is making progress: on a very narrow link, or if the follower is of an older release and reports no progress. The
+// although it is making progress, as on a very narrow link. The
 // next request must then be smaller.
 func (l *Leader) adaptFill(node int32, took time.Duration, err error) {
 	l.mu.Lock()

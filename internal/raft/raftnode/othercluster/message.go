@@ -13,7 +13,7 @@ import (
 // Page is the manual page that explains how to resolve a split brain.
 const Page = "docs/operating/members.md#if-there-are-two-clusters"
 
-// opening begins every Message. Older peers and commands recognize the message by this text, so it must not change.
+// opening begins every Message.
 const opening = "there are two clusters with one cluster.id"
 
 // Message describes two clusters by one node of each. The wording must be correct from either cluster's point of view, because a
