@@ -116,8 +116,10 @@ func checkKept(st *status.Cluster) error {
 			}
 		}
 	}
-	if why := st.Counted().IncompleteReason(st.NodeID); why != "" {
-		return fmt.Errorf("this broker %s: wait with lockstep status --wait 1h, or keep another broker", why)
+	for _, p := range st.Safety.Partitions {
+		if slices.Contains(p.Incomplete, st.NodeID) {
+			return fmt.Errorf("this broker has no complete replica of %s: wait with lockstep status --wait 1h, or keep another broker", p.Name())
+		}
 	}
 	return nil
 }
