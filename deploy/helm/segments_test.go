@@ -27,15 +27,11 @@ func TestOnlyANewReleaseWritesSegmentsUnasked(t *testing.T) {
 	fresh := render(t, chart, withSecret)
 	equal(t, "a new release", fresh.segments(t, 1), withSegments)
 	equal(t, "its upgrade", render(t, after(t, fresh), withSecret).segments(t, 1), withSegments)
-	if strings.Contains(fresh["ConfigMap/kafka"].at("data").String(), "write_segments") {
-		t.Error("the image of 1.0.0 would refuse the file")
-	}
 
 	turnedOff := render(t, after(t, fresh), withSecret+off)
 	equal(t, "turned off", turnedOff.segments(t, 1), withLoadedFiles)
 	equal(t, "its upgrade", render(t, after(t, turnedOff), withSecret).segments(t, 1), withLoadedFiles)
 
-	// Its ConfigMap has the annotations of 1.0.0.
 	old := render(t, chart, withSecret+off)
 	equal(t, "never on", old.segments(t, 1), withoutSegments)
 	equal(t, "its upgrade", render(t, after(t, old), withSecret).segments(t, 1), withoutSegments)

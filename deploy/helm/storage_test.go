@@ -89,12 +89,6 @@ func TestScaledClusterIsUpgradedWithoutAMajority(t *testing.T) {
 	equal(t, "a release of 1.1.0, scaled to 0", render(t, after(t, r), repair).steps("pre-upgrade"), "")
 }
 
-// The chart of 1.1.0 takes a release without this note for a new one, and would remove a pod that is still a member.
-func TestOlderChartFindsTheMembers(t *testing.T) {
-	t.Parallel()
-	equal(t, "note", render(t, chart, withWitness)["ConfigMap/kafka"].at("metadata", "annotations", "lockstep/members"), "1,2,100")
-}
-
 func TestSecretsLiveAsLongAsTheVolumes(t *testing.T) {
 	t.Parallel()
 	r := render(t, chart, "")

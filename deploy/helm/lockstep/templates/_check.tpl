@@ -28,7 +28,7 @@
 {{- if and $v.tls.issuerRef (or (ne $v.tls.source "cert-manager") (not $v.tls.issuerRef.name)) }}
 {{- fail "tls.issuerRef needs a name, and tls.source: cert-manager" }}
 {{- end }}
-{{- if and ($v.serviceAccount).annotations (not $v.serviceAccount.create) }}
+{{- if and $v.serviceAccount.annotations (not $v.serviceAccount.create) }}
 {{- fail "serviceAccount.annotations needs serviceAccount.create: true; the chart does not change an account that exists" }}
 {{- end }}
 {{- with $v.external }}

@@ -1,8 +1,7 @@
 {{/*
 The members that the values ask for, beside those of the installed release.
 
-From the first change of the members on, every pod only joins. A takeover needs that, and so does an image of
-1.1.0 or earlier: there two new pods are a majority of three, and start a second cluster while node 1 is down.
+From the first change of the members on, every pod only joins. A takeover needs that.
 */}}
 {{- define "lockstep.members" -}}
 {{- $ids := list }}{{ $peers := list }}{{ $admins := list }}

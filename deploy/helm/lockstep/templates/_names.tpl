@@ -49,7 +49,7 @@ lockstep/member: "true"
 {{- dict "dns" (uniq $dns) "ips" (uniq $ips) | toJson }}
 {{- end }}
 
-{{/* Empty for the namespace's own. With --reuse-values, an earlier release has no such section. */}}
+{{/* Empty for the namespace's own. */}}
 {{- define "lockstep.serviceAccount" -}}
 {{- with .Values.serviceAccount }}{{ .name | default (.create | default false | ternary $.Release.Name "") }}{{ end }}
 {{- end }}

@@ -85,7 +85,7 @@ spec:
                 {{- if eq (index . 1) "node" }}
                 - {key: scram.key, path: scram.key}
                 {{- end }}
-          {{- if and ($.Values.backup).to (eq (index . 1) "node") }}
+          {{- if and $.Values.backup.to (eq (index . 1) "node") }}
           - secret:
               name: {{ required "backup.to needs backup.existingSecret, with the key of the backup" $.Values.backup.existingSecret | quote }}
               items:

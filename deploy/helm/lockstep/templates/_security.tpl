@@ -1,6 +1,5 @@
 {{/*
-A security context, from (list $ DEFAULTS CHOSEN). The defaults are not in values.yaml, which an upgrade
-with --reuse-values does not read.
+A security context, from (list $ DEFAULTS CHOSEN). Each chosen key replaces the default as a whole.
 */}}
 {{- define "lockstep.securityContext" -}}
 {{- $context := index . 1 }}

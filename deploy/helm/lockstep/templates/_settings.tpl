@@ -29,8 +29,7 @@ scram: {key_file: /etc/lockstep/scram.key}
 {{- if (.Values.takeover).service }}
 topics: {adopt: all}
 {{- end }}
-{{- /* With --reuse-values, a release from before the backup has no such section. */}}
-{{- with (.Values.backup).to }}
+{{- with .Values.backup.to }}
 backup:
   to: {{ quote . }}
   key_file: /etc/lockstep/backup.key

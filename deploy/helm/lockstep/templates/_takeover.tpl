@@ -1,4 +1,4 @@
-{{/* How far the takeover is: empty, old-broker or exchanged. With --reuse-values, an earlier release has no such section. */}}
+{{/* How far the takeover is: empty, old-broker or exchanged. The values may set takeover to null. */}}
 {{- define "lockstep.takeover" -}}
 {{- with .Values.takeover }}{{ if .service }}{{ .exchanged | ternary "exchanged" "old-broker" }}{{ end }}{{ end }}
 {{- end }}

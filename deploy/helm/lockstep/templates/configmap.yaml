@@ -11,8 +11,6 @@ metadata:
   labels: {{- include "lockstep.labels" . | nindent 4 }}
   annotations:
     lockstep/cluster-id: {{ quote $members.clusterId }}
-    {{- /* Only the chart of 1.1.0 reads it, after a downgrade. */}}
-    lockstep/members: {{ join "," $members.ids | quote }}
     lockstep/join: {{ quote $members.join }}
     {{- with include "lockstep.writesSegments" . }}
     lockstep/write-segments: {{ quote . }}
