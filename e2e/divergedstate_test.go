@@ -150,10 +150,15 @@ func (d *diverging) awaitRepair() {
 	d.Verify()
 }
 
-func (d *diverging) upgrade(n *harness.Node) {
-	n.StopProxy(d.T)
-	n.Bin = harness.LockstepBinary(d.T)
-	n.StartProxy(d.T)
+// upgrade stops all nodes, and starts some of them with this build.
+func (d *diverging) upgrade(started ...*harness.Node) {
+	for _, n := range d.Nodes {
+		n.StopProxy(d.T)
+		n.Bin = harness.LockstepBinary(d.T)
+	}
+	for _, n := range started {
+		n.StartProxy(d.T)
+	}
 }
 
 // TestUnprovenCommitIsFoundAndRepaired runs a build whose followers commit entries that a request does not prove. The node is
@@ -179,9 +184,9 @@ func TestUnprovenCommitIsFoundAndRepaired(t *testing.T) {
 	d.awaitRepair()
 }
 
-// divergedAndHalfUpgraded lets 1.2.0 diverge, and take a snapshot of the wrong state. Then it upgrades nodes 1 and 2.
-func divergedAndHalfUpgraded(t *testing.T) *diverging {
-	d := newDiverging(t, harness.SeventhReleaseBinary(t), "raft.snapshot_bytes=1MiB")
+// divergedInASnapshot lets 1.2.0 diverge, and take a snapshot of the wrong state.
+func divergedInASnapshot(t *testing.T) *diverging {
+	d := newDiverging(t, harness.OlderBinary(t, harness.SeventhRelease), "raft.snapshot_bytes=1MiB")
 	d.diverge()
 	d.awaitOnBroker("after", d.wrong)
 	for i := range 3 {
@@ -189,26 +194,26 @@ func divergedAndHalfUpgraded(t *testing.T) *diverging {
 	}
 	d.awaitOnBroker(d.acked[len(d.acked)-1], d.Nodes...)
 	d.WaitHealthy() // 1.2.0 does not notice
-
-	d.upgrade(d.Node(1))
-	d.WaitHealthy()
-	d.upgrade(d.wrong)
-	d.awaitProblem(d.Node(3), "its state of Raft group 1 differs from that of node 1")
-	if got := harness.Metric(t, d.wrong, `lockstep_state_diverged{group="1"}`); got != 1 || len(d.LogLines("suspends the Raft group")) > 0 {
-		t.Errorf("without a majority, the metric is %v, and the nodes log %q", got, d.LogLines("suspends the Raft group"))
-	}
 	return d
 }
 
 func TestOperatorChoosesBetweenDivergedNodes(t *testing.T) {
-	d := divergedAndHalfUpgraded(t)
+	d := divergedInASnapshot(t)
+	d.upgrade(d.Node(1), d.wrong)
+	d.awaitProblem(d.Node(1), "its state of Raft group 1 differs from that of node 1")
+	if got := harness.Metric(t, d.wrong, `lockstep_state_diverged{group="1"}`); got != 1 || len(d.LogLines("suspends the Raft group")) > 0 {
+		t.Errorf("without a majority, the metric is %v, and the nodes log %q", got, d.LogLines("suspends the Raft group"))
+	}
+
 	d.wrong.Must(t, "rebuild", "--group", "1", "--from", "1")
+	d.Node(3).StartProxy(t)
 	d.awaitRepair()
 }
 
 func TestDivergenceOfTheSeventhReleaseIsRepaired(t *testing.T) {
-	d := divergedAndHalfUpgraded(t)
-	d.upgrade(d.Node(3))
+	d := divergedInASnapshot(t)
+	d.upgrade(d.Nodes...)
+	waitLevel(d.Node(1), t, newestLevel)
 	d.awaitSuspension()
 	d.awaitRepair()
 }
@@ -216,11 +221,11 @@ func TestDivergenceOfTheSeventhReleaseIsRepaired(t *testing.T) {
 // TestRecentDivergenceOfTheSeventhReleaseIsReported has no snapshot of the wrong state. The restart then repairs the state, and
 // leaves a broker with more records than the Raft log.
 func TestRecentDivergenceOfTheSeventhReleaseIsReported(t *testing.T) {
-	d := newDiverging(t, harness.SeventhReleaseBinary(t))
+	d := newDiverging(t, harness.OlderBinary(t, harness.SeventhRelease))
 	d.diverge()
 	d.awaitOnBroker("after", d.wrong)
 	d.WaitHealthy() // 1.2.0 does not notice
 
-	d.upgrade(d.wrong)
+	d.upgrade(d.Nodes...)
 	d.awaitProblem(d.Node(1), "the node has applied records that were never committed")
 }

@@ -69,21 +69,6 @@ func TestTopicsAndGroupsAgreeWithKafkasTools(t *testing.T) {
 	r.prints(1, "groups idle", `idle classic Unknown \? \? .* orders 0 3 \? \? \? -`)
 }
 
-// TestTopicsAndGroupsDuringAnUpgrade asks the only upgraded node in a cluster of 1.0.0.
-func TestTopicsAndGroupsDuringAnUpgrade(t *testing.T) {
-	r := newInventoryRun(t, harness.ClusterOpts{Program: harness.OlderBinary(t, harness.FifthRelease), Embedded: true})
-	r.startGroups()
-
-	n := r.Node(3)
-	n.StopProxy(t)
-	n.Bin = harness.LockstepBinary(t)
-	n.StartProxy(t)
-
-	r.prints(3, "topics orders", `orders 4 \S+ \w*B \? \S+ \S+ 3/3 - .* 0 40 `)
-	r.prints(3, "groups", `billing classic \w+ 1 24 idle classic Empty 0 24 modern consumer \w+ 1 24 queue share Empty 0 7$`)
-	r.prints(3, "groups -o json", `node 1 reports no sizes, rates or group states until it is upgraded`)
-}
-
 func newInventoryRun(t *testing.T, opts harness.ClusterOpts) *inventoryRun {
 	r := &inventoryRun{harness.NewClusterWith(t, opts), t}
 	r.CreateTopic(r.Node(1), "orders", inventoryPartitions)

@@ -12,14 +12,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/e2e/harness"
 )
 
-// TestRollingUpgrade begins with three nodes of an older build (harness.FifthRelease, or
+// TestRollingUpgrade begins with three nodes of the previous release (harness.NinthRelease, or
 // UPGRADE_FROM) and puts this one in their place, one after the other, by planned
 // stops and under load. In between, when builds are mixed, the leader of a partition
 // is killed, broker and proxy. Nothing is lost, repeated or refused for good. The members
@@ -27,7 +26,7 @@ import (
 // stay in one generation.
 func TestRollingUpgrade(t *testing.T) {
 	harness.LockstepBinary(t) // or it would be compiled while a node is stopped
-	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: harness.OlderBinary(t, harness.EnvOr("UPGRADE_FROM", harness.FifthRelease))})
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: harness.OlderBinary(t, harness.EnvOr("UPGRADE_FROM", harness.NinthRelease))})
 	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Minute)
 	defer cancel()
 	const topic, partitions = "upgrade", 6
@@ -45,14 +44,14 @@ func TestRollingUpgrade(t *testing.T) {
 	for i, n := range c.Nodes {
 		f.inService(ctx, t)
 		stopped := time.Now()
-		blocked := stopOlderBuild(t, n)
+		n.StopProxy(t)
 		n.Bin = harness.LockstepBinary(t)
 		n.StartProxy(t)
 		c.WaitHealthy()
 		if err := w.H.WaitAcks(ctx, partitions, time.Now(), 20); err != nil {
 			t.Fatalf("after the upgrade of node %d: %v", n.ID, err)
 		}
-		gaps = append(gaps, longestPause(w.H, stopped, blocked))
+		gaps = append(gaps, longestPause(w.H, stopped))
 		if i == len(c.Nodes)-1 {
 			break
 		}
@@ -87,78 +86,19 @@ func TestRollingUpgrade(t *testing.T) {
 	c.Verify()
 }
 
-// period is a span of time. Its zero value overlaps with nothing that happens in a test.
-type period struct{ from, until time.Time }
-
-func (p period) overlap(other period) time.Duration {
-	return max(0, min(p.until.Sub(p.from), p.until.Sub(other.from), other.until.Sub(p.from), other.until.Sub(other.from)))
-}
-
 // longestPause returns the longest time since from for which one partition had no acknowledgement.
-// The part of a pause that lies within blocked is not counted.
-func longestPause(h *harness.History, from time.Time, blocked period) (longest time.Duration) {
+func longestPause(h *harness.History, from time.Time) (longest time.Duration) {
 	h.Mu.Lock()
 	defer h.Mu.Unlock()
 	for _, times := range h.AckTimes {
 		acks := slices.SortedFunc(slices.Values(times), time.Time.Compare)
 		for i := 1; i < len(acks); i++ {
 			if acks[i].After(from) {
-				longest = max(longest, acks[i].Sub(acks[i-1])-blocked.overlap(period{acks[i-1], acks[i]}))
+				longest = max(longest, acks[i].Sub(acks[i-1]))
 			}
 		}
 	}
 	return longest
-}
-
-// TestLongestPause shows that only the blocked part of a pause is left out, and that a later pause counts in full.
-func TestLongestPause(t *testing.T) {
-	at := func(second int64) time.Time { return time.Unix(second, 0) }
-	h := &harness.History{AckTimes: map[int32][]time.Time{0: {at(1), at(8), at(12)}}}
-	for blocked, want := range map[period]time.Duration{
-		{}:             7 * time.Second,
-		{at(2), at(4)}: 5 * time.Second,
-		{at(2), at(7)}: 4 * time.Second,
-	} {
-		if got := longestPause(h, at(0), blocked); got != want {
-			t.Errorf("blocked from %d to %d: got %s, want %s", blocked.from.Unix(), blocked.until.Unix(), got, want)
-		}
-	}
-}
-
-// stopOlderBuild stops a node, and returns when the node blocked a Raft group. Releases up to 1.2.0
-// keep a leadership that they gain during their stop, and serve no client with it. This build cannot
-// prevent that if a transfer is already under way when the signal arrives. It is responsible for a
-// transfer that begins later, and for the election after the node has ended.
-func stopOlderBuild(t *testing.T, n *harness.Node) period {
-	t.Helper()
-	const transferUnderWay = time.Second
-	n.StopProxy(t)
-	ended := time.Now()
-	signalled := lastLogged(t, n, "stopping: signal=")
-	if signalled.IsZero() {
-		t.Fatalf("node %d did not log the signal that stopped it", n.ID)
-	}
-	elected := lastLogged(t, n, "entering leader state")
-	if elected.Before(signalled) || elected.Sub(signalled) > transferUnderWay {
-		return period{}
-	}
-	t.Logf("node %d became a leader while it stopped, so the last %s of its stop do not count as a pause", n.ID, harness.Ms(ended.Sub(elected)))
-	return period{elected, ended}
-}
-
-// lastLogged returns when a node last logged a line with the text, or the zero time if it never did.
-func lastLogged(t *testing.T, n *harness.Node, text string) time.Time {
-	t.Helper()
-	lines := n.LogLines(text)
-	if len(lines) == 0 {
-		return time.Time{}
-	}
-	stamp, _, _ := strings.Cut(lines[len(lines)-1], " ")
-	at, err := time.Parse(hclog.TimeFormat, stamp)
-	if err != nil {
-		t.Fatalf("a line in the log of node %d does not begin with a time: %v", n.ID, err)
-	}
-	return at
 }
 
 // joinOnce waits until all members are in one generation, and makes sure that no other follows.

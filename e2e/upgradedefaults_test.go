@@ -19,37 +19,19 @@ import (
 	"lockstep/e2e/harness/shares"
 )
 
-// TestRollingUpgradeKeepsEverything upgrades a cluster of 1.3.0 node by node, while small
+// TestRollingUpgradeKeepsEverything upgrades a cluster of 1.4.0 node by node, while small
 // producers' batches are merged and a transaction stays open. Only the cluster-wide retention keeps a
 // topic's old records: the brokers' files would delete them. They must outlive the upgrade, and then
 // brokers that have forgotten that setting with their disks. A share group reads all of it.
 func TestRollingUpgradeKeepsEverything(t *testing.T) {
-	upgradeKeepsEverything(t, harness.EighthRelease, harness.EighthReleaseLevel)
+	upgradeKeepsEverything(t, harness.NinthRelease)
 }
 
-// TestFullStopKeepsEverything is the same from 0.3.0, whose nodes must all be stopped. Only its brokers know the retention.
+// TestFullStopKeepsEverything is the same from releases whose nodes must all be stopped. With 0.3.0 only the brokers know the
+// retention, and 1.0.0 has changed how long the brokers remember producers.
 func TestFullStopKeepsEverything(t *testing.T) {
-	upgradeKeepsEverything(t, harness.ThirdRelease, harness.ThirdReleaseLevel)
-}
-
-// TestRollingUpgradeOfTheFifthRelease is the same from harness.FifthRelease.
-func TestRollingUpgradeOfTheFifthRelease(t *testing.T) {
-	upgradeKeepsEverything(t, harness.FifthRelease, harness.FifthReleaseLevel)
-}
-
-// TestRollingUpgradeOfTheSixthRelease is the same from harness.SixthRelease.
-func TestRollingUpgradeOfTheSixthRelease(t *testing.T) {
-	upgradeKeepsEverything(t, harness.SixthRelease, harness.SixthReleaseLevel)
-}
-
-// TestRollingUpgradeOfTheSeventhRelease is the same from harness.SeventhRelease.
-func TestRollingUpgradeOfTheSeventhRelease(t *testing.T) {
-	upgradeKeepsEverything(t, harness.SeventhRelease, harness.SeventhReleaseLevel)
-}
-
-// TestRollingUpgradeOfTheNinthRelease is the same from harness.NinthRelease.
-func TestRollingUpgradeOfTheNinthRelease(t *testing.T) {
-	upgradeKeepsEverything(t, harness.NinthRelease, harness.NinthReleaseLevel)
+	t.Run("0.3.0", func(t *testing.T) { upgradeKeepsEverything(t, harness.ThirdRelease) })
+	t.Run("1.0.0", func(t *testing.T) { upgradeKeepsEverything(t, harness.FifthRelease) })
 }
 
 // remembersProducersFor waits until a node's broker has this producer.id.expiration.ms as a dynamic default; "": none.
@@ -99,7 +81,7 @@ func offersStreams(t *testing.T, c *harness.Cluster, topic string) {
 	})
 }
 
-func upgradeKeepsEverything(t *testing.T, release string, level int) {
+func upgradeKeepsEverything(t *testing.T, release string) {
 	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: harness.OlderBinary(t, release),
 		Settings: func(*harness.Node) []string { return []string{"topics.retention_check_interval=1s"} }})
 	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Minute)
@@ -119,17 +101,17 @@ func upgradeKeepsEverything(t *testing.T, release string, level int) {
 	open := newTransactor(t, c, "across", kgo.TransactionTimeout(10*time.Minute))
 	open.write(pending, partitions, "before")
 	want := []string{"before"}
-	rolling := level >= harness.FifthReleaseLevel
+	if release == harness.FifthRelease {
+		remembersProducersFor(t, c.Node(1), "2147483647")
+	}
+	rolling := release == harness.NinthRelease
 	if !rolling {
 		upgradeAfterAFullStop(t, c)
 	}
 	for _, n := range c.Nodes {
 		if rolling {
-			waitLevel(n, t, level)
+			waitLevel(n, t, harness.NinthReleaseLevel)
 			offersStreams(t, c, ledger)
-			if level < harness.SixthReleaseLevel {
-				remembersProducersFor(t, n, "2147483647")
-			}
 			restartWith(n, t, harness.LockstepBinary(t))
 		}
 		c.WaitHealthy()

@@ -17,17 +17,24 @@ import (
 // newestLevel is the feature level of this build.
 const newestLevel = 14
 
-// TestUpgradeAfterAFullStop takes a cluster of each release before 1.0.0 to this build. First one node is upgraded alone, which is
-// not supported, and must do no harm. Then all nodes are stopped, and only two are started again. Records and committed offsets stay.
+// TestUpgradeAfterAFullStop takes a cluster of each release to this build. Unless that is the previous release, one node is first
+// upgraded alone, which is not supported, and must do no harm. Then all nodes are stopped, and only two are started again. Records,
+// committed offsets and configs stay.
 func TestUpgradeAfterAFullStop(t *testing.T) {
-	for i, release := range []string{harness.FirstRelease, harness.SecondRelease, harness.ThirdRelease, harness.FourthRelease} {
-		t.Run(fmt.Sprintf("0.%d.0", i+1), func(t *testing.T) {
+	for _, release := range []struct{ version, commit string }{
+		{"0.1.0", harness.FirstRelease}, {"0.2.0", harness.SecondRelease}, {"0.3.0", harness.ThirdRelease},
+		{"0.4.0", harness.FourthRelease}, {"1.0.0", harness.FifthRelease}, {"1.1.0", harness.SixthRelease},
+		{"1.2.0", harness.SeventhRelease}, {"1.3.0", harness.EighthRelease}, {"1.4.0", harness.NinthRelease},
+	} {
+		t.Run(release.version, func(t *testing.T) {
 			bin := harness.LockstepBinary(t)
-			c := newOldCluster(t, harness.OlderBinary(t, release))
-			restartWith(c.Node(1), t, bin)
-			harness.WaitFor(t, "both ways to upgrade, in the logs and in status", time.Minute, c.namesBothWays)
-			harness.ProduceAll(t, c.h, []string{c.Node(2).KafkaAddr(), c.Node(3).KafkaAddr()}, "beside", storedPartitions, 50)
-			c.hasOffset(t)
+			c := newOldCluster(t, harness.OlderBinary(t, release.commit))
+			if release.commit != harness.NinthRelease {
+				restartWith(c.Node(1), t, bin)
+				harness.WaitFor(t, "both ways to upgrade, in the logs and in status", time.Minute, c.namesBothWays)
+				harness.ProduceAll(t, c.h, []string{c.Node(2).KafkaAddr(), c.Node(3).KafkaAddr()}, "beside", storedPartitions, 50)
+				c.hasOffset(t)
+			}
 
 			for _, n := range c.Nodes {
 				n.StopProxy(t)
@@ -35,7 +42,7 @@ func TestUpgradeAfterAFullStop(t *testing.T) {
 			}
 			c.Node(1).StartProxy(t)
 			c.Node(2).StartProxy(t)
-			waitLevel(c.Node(1), t, harness.FifthReleaseLevel) // although node 3 is down
+			waitLevel(c.Node(1), t, harness.NinthReleaseLevel) // although node 3 is down
 			c.hasOffset(t)
 			c.Node(3).StartProxy(t)
 			c.isUpgraded(t)
@@ -43,9 +50,9 @@ func TestUpgradeAfterAFullStop(t *testing.T) {
 	}
 }
 
-// TestUpgradeThroughAStableRelease takes a cluster of 0.4.0 to 1.3.0 and then to this build, one node at a time.
-func TestUpgradeThroughAStableRelease(t *testing.T) {
-	c := newOldCluster(t, harness.OlderBinary(t, harness.FourthRelease))
+// TestUpgradeThroughThePreviousRelease takes a cluster of 1.3.0 to 1.4.0 and then to this build, one node at a time.
+func TestUpgradeThroughThePreviousRelease(t *testing.T) {
+	c := newOldCluster(t, harness.OlderBinary(t, harness.EighthRelease))
 	upgradeTo := func(bin string) {
 		for _, n := range c.Nodes {
 			restartWith(n, t, bin)
@@ -53,13 +60,13 @@ func TestUpgradeThroughAStableRelease(t *testing.T) {
 			c.hasOffset(t)
 		}
 	}
-	upgradeTo(harness.EighthReleaseBinary(t).Get(t))
-	waitLevel(c.Node(1), t, harness.EighthReleaseLevel)
+	upgradeTo(harness.NinthReleaseBinary(t).Get(t))
+	waitLevel(c.Node(1), t, harness.NinthReleaseLevel)
 	upgradeTo(harness.LockstepBinary(t))
 	c.isUpgraded(t)
 }
 
-// oldCluster is a cluster that a release before 1.0.0 has written records and an offset to.
+// oldCluster is a cluster to which an earlier release has written records, an offset and a config.
 type oldCluster struct {
 	*harness.Cluster
 	h *harness.History
@@ -67,9 +74,13 @@ type oldCluster struct {
 
 const storedTopic, storedGroup, storedPartitions, storedOffset = "kept", "readers", 3, 42
 
+// storedRetention is no default of any broker or release.
+const storedRetention = "123456789000"
+
 func newOldCluster(t *testing.T, old *harness.Program) oldCluster {
 	c := oldCluster{harness.NewClusterWith(t, harness.ClusterOpts{Program: old}), harness.NewHistory(storedTopic)}
 	c.CreateTopic(c.Node(1), storedTopic, storedPartitions)
+	alterTopic(t, t.Context(), c.Node(1), storedTopic, 0, map[string]string{"retention.ms": storedRetention})
 	harness.ProduceAll(t, c.h, c.Bootstrap(), "before", storedPartitions, 50)
 	commit := &kmsg.OffsetCommitRequest{Version: 5, Group: storedGroup, Generation: -1,
 		Topics: []kmsg.OffsetCommitRequestTopic{{Topic: storedTopic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: storedOffset}}}}}
@@ -119,6 +130,11 @@ func (c oldCluster) isUpgraded(t *testing.T) {
 	c.WaitHealthy()
 	waitLevel(c.Node(1), t, newestLevel)
 	c.hasOffset(t)
+	for _, n := range c.Nodes {
+		if got := describeTopic(t.Context(), t, n.KafkaAddr(), storedTopic)["retention.ms"]; !strings.HasPrefix(got, storedRetention) {
+			t.Errorf("node %d has retention.ms=%s, want %s", n.ID, got, storedRetention)
+		}
+	}
 	harness.ProduceAll(t, c.h, c.Bootstrap(), "after", storedPartitions, 50)
 	c.WaitBrokersHold(c.Nodes, storedTopic, c.h.Ends())
 	c.h.Check(c.ReadBrokers(c.Nodes, storedTopic, storedPartitions), storedPartitions).Report(t)
@@ -133,10 +149,10 @@ func (c oldCluster) namesBothWays(ctx context.Context) error {
 	}
 	texts := map[string][]string{"status": s.Problems}
 	for _, n := range c.Nodes {
-		texts[fmt.Sprint("the log of node ", n.ID)] = n.LogLines("too old")
+		texts[fmt.Sprint("the log of node ", n.ID)] = n.LogLines("works only beside")
 	}
 	for where, lines := range texts {
-		if said := strings.Join(lines, "\n"); !strings.Contains(said, "stop all nodes") || !strings.Contains(said, "1.3.0") {
+		if said := strings.Join(lines, "\n"); !strings.Contains(said, "stop all nodes") || !strings.Contains(said, "1.4.0 first") {
 			return fmt.Errorf("%s says %q", where, said)
 		}
 	}

@@ -189,8 +189,8 @@ stage_released_move() {
   fi
   on 1 install /dev/stdin /usr/local/bin/lockstep <"${RELEASED:-$dir/released/bin/lockstep}"
 
-  git show "$released:docs/$released_page" >"$dir/released-page"
-  follow "$dir/released-page"
+  git show "$released:${move_page%#*}" >"$dir/released-page.md"
+  follow "$dir/released-page.md#${move_page#*#}"
   check_neighbours
 }
 

@@ -12,10 +12,9 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// TestFloatingThroughAnUpgrade has new helpers beside nodes of 1.2.0, as after the package's upgrade, and then the reverse.
+// TestFloatingThroughAnUpgrade has new helpers beside nodes of 1.4.0, as after the package's upgrade, and then the reverse.
 func TestFloatingThroughAnUpgrade(t *testing.T) {
-	old := harness.SeventhReleaseBinary(t)
-	t.Setenv("LOCKSTEP_SEVENTH_RELEASE_BIN", old.Get(t)) // for the run in a network namespace
+	old := harness.NinthReleaseBinary(t)
 	if !harness.InOwnNetwork(t) {
 		return
 	}

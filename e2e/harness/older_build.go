@@ -20,17 +20,11 @@ const (
 	SixthRelease   = "36b4554f260a7bff0c3ee7d60c0a9a7a1c6163a8"
 	SeventhRelease = "313c7fe165d6743400bafcb88d966e64fe1d27d1"
 	EighthRelease  = "46f36cafa35f30ed963eff7b609fafb7b24be64a"
-	// NinthRelease is the commit after 1.4.0. It differs from the release only in the versions of the Raft libraries, because
-	// hashicorp/raft 1.8.0 is not approved for use.
+	// NinthRelease is the commit after 1.4.0. It differs from the release only as useApprovedRaft would change it.
 	NinthRelease = "501b906d2cfe0c98ca1b5d4b6b1a793f1617b2d6"
 
-	// The newest feature levels that they know.
-	ThirdReleaseLevel   = 8
-	FifthReleaseLevel   = 10
-	SixthReleaseLevel   = 11
-	SeventhReleaseLevel = 11
-	EighthReleaseLevel  = 12
-	NinthReleaseLevel   = 13
+	// NinthReleaseLevel is the newest feature level that 1.4.0 knows.
+	NinthReleaseLevel = 13
 )
 
 // OlderBinary builds lockstep as it was at a commit of this repository.
@@ -45,33 +39,30 @@ func OlderBinary(t *testing.T, commit string) *Program {
 // SixthReleaseBinary returns the program of 1.1.0. After a first call it is there for a run in a network namespace too.
 func SixthReleaseBinary(t *testing.T) *Program {
 	t.Helper()
-	const variable = "LOCKSTEP_SIXTH_RELEASE_BIN"
+	return sharedBinary(t, "LOCKSTEP_SIXTH_RELEASE_BIN", SixthRelease)
+}
+
+// NinthReleaseBinary returns the program of 1.4.0. After a first call it is there for a run in a network namespace too.
+func NinthReleaseBinary(t *testing.T) *Program {
+	t.Helper()
+	return sharedBinary(t, "LOCKSTEP_NINTH_RELEASE_BIN", NinthRelease)
+}
+
+// sharedBinary returns the program that an environment variable names. If it names none, it is set to a new build of the commit.
+func sharedBinary(t *testing.T, variable, commit string) *Program {
+	t.Helper()
 	if os.Getenv(variable) == "" {
-		t.Setenv(variable, OlderBinary(t, SixthRelease).Get(t))
+		t.Setenv(variable, OlderBinary(t, commit).Get(t))
 	}
 	return &Program{Variable: variable}
 }
 
-// SeventhReleaseBinary returns the program of 1.2.0: the one that LOCKSTEP_SEVENTH_RELEASE_BIN names, or else a new build.
-func SeventhReleaseBinary(t *testing.T) *Program {
-	t.Helper()
-	return namedOrOlderBinary(t, "LOCKSTEP_SEVENTH_RELEASE_BIN", SeventhRelease)
-}
-
-// EighthReleaseBinary returns the program of 1.3.0: the one that LOCKSTEP_EIGHTH_RELEASE_BIN names, or else a new build.
-func EighthReleaseBinary(t *testing.T) *Program {
-	t.Helper()
-	return namedOrOlderBinary(t, "LOCKSTEP_EIGHTH_RELEASE_BIN", EighthRelease)
-}
-
-// namedOrOlderBinary returns the program that an environment variable names, or else builds the commit.
-func namedOrOlderBinary(t *testing.T, variable, commit string) *Program {
-	t.Helper()
-	if os.Getenv(variable) == "" {
-		return OlderBinary(t, commit)
-	}
-	return &Program{Variable: variable}
-}
+// useApprovedRaft moves sources from hashicorp/raft 1.8.0, which is not approved for use, to 1.7.3. Elections, replication and the
+// stored formats are the same in both versions. The other three libraries must change with it.
+const useApprovedRaft = `grep -q 'hashicorp/raft v1.8.0' go.mod || exit 0
+go mod edit -require=github.com/hashicorp/raft@v1.7.3 -require=github.com/hashicorp/go-metrics@v0.5.4 \
+	-require=github.com/hashicorp/raft-boltdb/v2@v2.3.1 -require=github.com/hashicorp/raft-wal@v0.4.2 &&
+grep -rl --include='*.go' '"github.com/hashicorp/go-metrics' . | xargs -r sed -i 's,"github.com/hashicorp/go-metrics,&/compat,'`
 
 // RewrittenBinary builds lockstep from a copy of the sources, which rewrite may change. Without a commit they are the work tree's.
 func RewrittenBinary(t *testing.T, commit string, rewrite func(dir string) error) *Program {
@@ -94,7 +85,8 @@ func RewrittenBinary(t *testing.T, commit string, rewrite func(dir string) error
 	if err := rewrite(dir); err != nil {
 		t.Fatal(err)
 	}
-	run("build lockstep", `cd "$2" && CGO_ENABLED=0 go build -trimpath -o lockstep ./cmd/lockstep`)
+	run("change the Raft libraries", `cd "$2" || exit; `+useApprovedRaft)
+	run("build lockstep", `cd "$2" && CGO_ENABLED=0 go build -mod=mod -trimpath -o lockstep ./cmd/lockstep`)
 
 	p := &Program{path: filepath.Join(dir, "lockstep")}
 	p.once.Do(func() {}) // it is built

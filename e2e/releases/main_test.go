@@ -30,11 +30,3 @@ func inOwnNetwork(t *testing.T) bool {
 	check(t, err)
 	return true
 }
-
-// lastRelease returns the program of 1.3.0, which is then there for the run in a network namespace too.
-func lastRelease(t *testing.T) *harness.Program {
-	t.Helper()
-	old := harness.EighthReleaseBinary(t)
-	t.Setenv("LOCKSTEP_EIGHTH_RELEASE_BIN", old.Get(t))
-	return old
-}

@@ -11,27 +11,26 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// TestClientsThroughAnUpgrade migrates a broker with 1.3.0, upgrades one node after the other, and then kills each node in turn.
+// TestClientsThroughAnUpgrade migrates a broker with 1.4.0, upgrades one node after the other, and then kills each node in turn.
 // The same client processes run from the plain broker to the end, and their producers and consumers are never created again.
 func TestClientsThroughAnUpgrade(t *testing.T) {
 	programs := install(t, releasesNamed("librdkafka-2.3.0 librdkafka-2.6.1 librdkafka-2.16.0 Java-3.6.1 Java-4.3.1 franz-go-1.22.5"))
-	old := lastRelease(t)
+	old := harness.NinthReleaseBinary(t)
 	if !inOwnNetwork(t) {
 		return
 	}
 
-	// With 1.3.0, librdkafka 2.6.1 stays with the first leader of a migrated partition. So nothing is required of the clients
-	// before the upgrade is complete.
 	c, f := migrateFleet(t, old, programs, 100*time.Millisecond)
 	for _, n := range c.Nodes {
 		n.StopProxy(t)
 		n.Bin = harness.LockstepBinary(t)
 		n.StartProxy(t)
 		c.settle()
+		f.wantAllToContinue(fmt.Sprint("after the upgrade of node ", n.ID))
 	}
 	harness.WaitFor(t, "a higher feature level", time.Minute, func(ctx context.Context) error {
 		status, err := c.Node(1).Status(ctx)
-		if err == nil && status.FeatureLevel <= harness.EighthReleaseLevel {
+		if err == nil && status.FeatureLevel <= harness.NinthReleaseLevel {
 			err = fmt.Errorf("it is %d", status.FeatureLevel)
 		}
 		return err

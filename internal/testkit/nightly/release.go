@@ -9,9 +9,9 @@ import (
 // releaseBudget is what the steps of a release may take together on two cores.
 const releaseBudget = 235 * minute
 
-// buildPreviousRelease builds 1.3.0, beside which pauses are judged.
+// buildPreviousRelease builds 1.4.0 (harness.NinthRelease), beside which pauses are judged.
 const buildPreviousRelease = `dir=$(dirname "$LOCKSTEP_BIN") && rm -rf "$dir" && mkdir -p "$dir" &&
-git archive 46f36cafa35f30ed963eff7b609fafb7b24be64a | tar -x -C "$dir" &&
+git archive 501b906d2cfe0c98ca1b5d4b6b1a793f1617b2d6 | tar -x -C "$dir" &&
 cd "$dir" && CGO_ENABLED=0 go build -trimpath -o lockstep ./cmd/lockstep`
 
 // releaseStep names a step of the table that a release needs. shows has the beginning of each promise of
@@ -40,13 +40,10 @@ var releaseSteps = []releaseStep{
 	{"exchange/zookeeper", nil},
 	{"runbooks", nil},
 	{"compose/runbooks", nil},
-	{"e2e/TestUpgradeAfterAFullStop", []string{"0.1.0", "0.2.0", "0.3.0", "0.4.0"}},
-	{"e2e/TestRollingUpgrade", []string{"1.0.0"}},
-	{"e2e/TestRollingUpgradeOfTheSixthRelease", []string{"1.1.0"}},
-	{"e2e/TestRollingUpgradeOfTheSeventhRelease", []string{"1.2.0"}},
-	{"e2e/TestRollingUpgradeKeepsEverything", []string{"1.3.0"}},
-	{"e2e/TestRollingUpgradeOfTheNinthRelease", []string{"1.4.0"}},
-	{"old-clients/upgrade", []string{"1.3.0"}},
+	{"e2e/TestUpgradeAfterAFullStop", []string{"0.1.0", "0.2.0", "0.3.0", "0.4.0", "1.0.0", "1.1.0", "1.2.0", "1.3.0", "1.4.0"}},
+	{"e2e/TestRollingUpgrade", []string{"1.4.0"}},
+	{"e2e/TestRollingUpgradeKeepsEverything", []string{"1.4.0"}},
+	{"old-clients/upgrade", []string{"1.4.0"}},
 	{"e2e/backup/TestUpgradeContinuesTheBackup", []string{"0.4.0"}},
 	{"e2e/TestFailover", []string{"An acknowledged record"}},
 	{"e2e/TestAcknowledgementAtTheCommit", []string{"An acknowledged record"}},
@@ -72,6 +69,7 @@ var releaseSteps = []releaseStep{
 	{"compat/copied-logs", nil},
 	{"old-clients", nil},
 	{"strangers/quick", nil},
+	{"e2e/TestStatusPageTellsTheTruth", nil},
 	{"e2e/TestMetrics", nil},
 }
 
