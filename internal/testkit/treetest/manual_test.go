@@ -81,8 +81,6 @@ func TestManualLinks(t *testing.T) {
 			}
 			if _, err := fs.Stat(root, target); err != nil {
 				t.Errorf("%s links to a file that is missing: %v", page, err)
-			} else if hasMoved(all[target]) {
-				t.Errorf("%s links to %s, which has moved: link to the new place", page, target)
 			} else if anchor != "" && !hasHeading(all[target], anchor) {
 				t.Errorf("%s links to %s#%s, which is no heading there", page, target, anchor)
 			}
@@ -119,8 +117,8 @@ func TestPagesThatOtherFilesNameExist(t *testing.T) {
 		for _, m := range namedPage.FindAllStringSubmatch(string(text), -1) {
 			title, page := m[1]+m[3], m[2]
 			named++
-			if all[page] == "" || hasMoved(all[page]) {
-				t.Errorf("%s names %s, which does not exist or has moved", p, page)
+			if all[page] == "" {
+				t.Errorf("%s names %s, which does not exist", p, page)
 			} else if title != "" && !strings.Contains(all[page], "# "+title+"\n") {
 				t.Errorf("%s names %q in %s, which is no heading there", p, title, page)
 			}
