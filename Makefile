@@ -79,13 +79,24 @@ RECORD   ?= .cache/nightly
 override STEPS := $(value STEPS)
 export STEPS
 
-.PHONY: build help demo test test-race test-full race-detector nightly release-check lint vuln rules helm-check image man dist dist-check clone-check macos-check docs cli-docs fmt clean
+# help, help-lab: a target is listed if it has a description. Those of EVERYDAY come first.
+LIST_TARGETS := awk -F ': .*\#\# |: \#\# ' '/^[a-z][a-z0-9 -]*:.*\#\# / { printf "  %-18s %s\n", $$1, $$2 }'
+EVERYDAY     := ^  (build|help|demo|test|test-full|lint|docs|fmt|clean)[ ]
+
+.PHONY: build help help-lab demo test test-race test-full race-detector nightly release-check lint vuln rules helm-check image man dist dist-check clone-check macos-check docs fmt clean
 
 build: ## bin/lockstep, static
 	CGO_ENABLED=0 $(TOOLS_GC) $(GO) build -trimpath -ldflags '-X main.version=$(VERSION)' -o $(BIN) ./cmd/lockstep
 
 help: ## this list
-	@awk -F ': .*## |: ## ' 'FNR == 1 { print (NR > 1 ? "\n" : "") FILENAME } /^[a-z][a-z0-9 -]*:.*## / { printf "  %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@echo 'Everyday targets:'
+	@$(LIST_TARGETS) Makefile | grep -E '$(EVERYDAY)'
+	@printf '\nOther checks, packages and releases:\n'
+	@$(LIST_TARGETS) Makefile | grep -vE '$(EVERYDAY)'
+	@printf '\nmake help-lab lists the long tests and the benchmarks.\n'
+
+help-lab:
+	@$(LIST_TARGETS) e2e/lab.mk
 
 demo: build ## three nodes with embedded brokers on this machine
 	$(BIN) demo --data-dir data/demo
@@ -174,7 +185,7 @@ $(NFPM):
 	GOBIN=$(CURDIR)/.cache/bin/build $(GO) install github.com/goreleaser/nfpm/v2/cmd/nfpm@$(NFPM_VERSION)
 	@mv .cache/bin/build/nfpm $@
 
-docs cli-docs: ## what is generated: docs/cli, the reference tables of the manual, and the chart's version and alerts
+docs: ## what is generated: docs/cli, the reference tables of the manual, and the chart's version and alerts
 	$(GO) test ./configs -run '^TestSettingsPage$$' -write-page
 	$(GO) test ./internal/sys/finding -run '^TestKindsPage$$' -write-page
 	$(GO) test ./internal/admin -run '^TestStatusJSONPage$$' -write-page

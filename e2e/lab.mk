@@ -1,4 +1,5 @@
-# The long tests and the benchmarks. The Makefile includes this; internal/testkit/nightly/README.md says what each needs.
+# The long tests and the benchmarks, which make help-lab lists. The Makefile includes this file.
+# internal/testkit/nightly/README.md says what each needs.
 
 # For each folder of e2e.
 E2E_TIMEOUT  ?= 55m

@@ -13,7 +13,7 @@ const (
 	formatMarkdown = "markdown"
 )
 
-// manCommand generates manual pages (make man) and docs/cli (make cli-docs).
+// manCommand generates manual pages (make man) and docs/cli (make docs).
 func manCommand() *cobra.Command {
 	var dir, format string
 	cmd := &cobra.Command{

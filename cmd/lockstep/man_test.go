@@ -12,7 +12,7 @@ import (
 
 const (
 	cliDocs     = "../../docs/cli"
-	makeCLIDocs = "run: make cli-docs"
+	makeCLIDocs = "run: make docs"
 )
 
 // docs/cli is what the commands say of themselves.
