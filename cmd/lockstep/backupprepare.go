@@ -13,9 +13,7 @@ func backupCommand() *cobra.Command {
 	cmd := prepareCommand()
 	cmd.Use, cmd.Short = "backup", "Take, list and verify restore points of the continuous backup"
 	cmd.Long = `Take, list and verify restore points of the continuous backup, which the setting backup.to turns
-on. To restore topics from the backup, use lockstep restore.
-
-Without a subcommand, this command acts like lockstep backup prepare, and stores nothing.`
+on. To restore topics from the backup, use lockstep restore.`
 	prepare := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		// The notice goes to standard error, because scripts read the output.

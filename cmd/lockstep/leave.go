@@ -36,14 +36,7 @@ If systemd does not run the broker, add --nodes-only. Then stop the broker yours
 as root with --log-dir, and give the broker its listeners. With --log-dir, the command contacts no
 node. It removes the fillers from the broker's files: placeholder batches for gaps in the offsets,
 which the nodes hide from consumers. It also makes the broker's user the owner of the files that
-the node created. See docs/operating/leave.md.
-
-Without these flags, the command only writes the committed offsets and the topics' own configs to
-every broker, and the cluster keeps working. It skips and lists the consumer groups that have
-members, and lists the open transactions, which --end-transactions aborts. A node overrides a
-topic's configs again when the node restarts or the topic is written to. This is not a backup:
-"lockstep backup now" takes a restore point, and "lockstep backup prepare" prepares the brokers for
-a copy of their files.`
+the node created. See docs/operating/leave.md.`
 
 // stillRuns is for an operator who follows the steps of an earlier release.
 const stillRuns = "the nodes still start at the next boot, and would take the clients' port and change their brokers: run " +

@@ -40,8 +40,9 @@ func rootCommand() *cobra.Command {
 		Short: "Turns single-node Kafka-protocol brokers into one replicated cluster",
 		Long: `Turns single-node Kafka-protocol brokers into one replicated cluster.
 
-Every command that contacts a node accepts the flags below, before or after the command's name.
-You seldom need them on a node's machine, where the defaults come from the node's configuration.`,
+Every command that contacts a node accepts the connection flags below, before or after the
+command's name. You seldom need them on a node's machine, where the defaults come from the node's
+configuration.`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 	}

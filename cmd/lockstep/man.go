@@ -3,9 +3,12 @@ package main
 import (
 	"fmt"
 	"os"
+	"path/filepath"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/cobra/doc"
+	"github.com/spf13/pflag"
 )
 
 const (
@@ -49,5 +52,51 @@ func writeManual(root *cobra.Command, dir, format string) error {
 	if format == formatMan {
 		return doc.GenManTree(root, &doc.GenManHeader{Title: "LOCKSTEP", Section: "1", Source: "Lockstep"}, dir)
 	}
-	return doc.GenMarkdownTree(root, dir)
+	return writeMarkdown(root, dir)
+}
+
+const (
+	seeAlsoHeading      = "### SEE ALSO\n"
+	connectionFlagsLink = "The command also accepts the [connection flags](lockstep.md#options).\n\n"
+)
+
+// writeMarkdown writes the pages of a command and of its subcommands. Only the root's page lists the connection flags.
+func writeMarkdown(cmd *cobra.Command, dir string) error {
+	for _, sub := range cmd.Commands() {
+		if !sub.IsAvailableCommand() {
+			continue
+		}
+		if err := writeMarkdown(sub, dir); err != nil {
+			return err
+		}
+	}
+
+	connects := cmd.HasParent() && cmd.Flags().Lookup("admin-ca") != nil
+	if connects {
+		hideConnectionFlags(cmd)
+	}
+
+	var text strings.Builder
+	if err := doc.GenMarkdown(cmd, &text); err != nil {
+		return err
+	}
+	page := text.String()
+	if connects {
+		page = strings.Replace(page, seeAlsoHeading, connectionFlagsLink+seeAlsoHeading, 1)
+	}
+
+	name := strings.ReplaceAll(cmd.CommandPath(), " ", "_") + ".md"
+	return os.WriteFile(filepath.Join(dir, name), []byte(page), 0o644)
+}
+
+// hideConnectionFlags hides the connection flags, except those to which the command gives a meaning of its own.
+func hideConnectionFlags(cmd *cobra.Command) {
+	var plain cobra.Command
+	connectToAny(&plain, new([]string))
+	plain.Flags().VisitAll(func(shared *pflag.Flag) {
+		own := cmd.Flags().Lookup(shared.Name)
+		if own != nil && own.Usage == shared.Usage {
+			own.Hidden = true
+		}
+	})
 }

@@ -39,6 +39,35 @@ func TestCLIDocsAreUpToDate(t *testing.T) {
 	}
 }
 
+// A flag with a meaning of its own stays on the command's page, and a man page has all flags.
+func TestMarkdownListsTheConnectionFlagsOnce(t *testing.T) {
+	dir := t.TempDir()
+	for _, format := range []string{formatMarkdown, formatMan} {
+		if err := writeManual(rootCommand(), dir, format); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	for _, c := range []struct {
+		file, text string
+		want       bool
+	}{
+		{"lockstep.md", "--token-file string", true},
+		{"lockstep_topics.md", "--token-file string", false},
+		{"lockstep_topics.md", "--admin strings", false},
+		{"lockstep_topics.md", connectionFlagsLink, true},
+		{"lockstep_rebuild.md", "--admin string", true},
+		{"lockstep_serve.md", "--config string", true},
+		{"lockstep_serve.md", connectionFlagsLink, false},
+		{"lockstep-topics.1", "--token-file", true},
+	} {
+		page, err := os.ReadFile(filepath.Join(dir, c.file))
+		if err != nil || strings.Contains(string(page), c.text) != c.want {
+			t.Errorf("%s: want %q to be there: %v; error: %v", c.file, c.text, c.want, err)
+		}
+	}
+}
+
 func fileNames(t *testing.T, dir string) map[string]bool {
 	t.Helper()
 	entries, err := os.ReadDir(dir)

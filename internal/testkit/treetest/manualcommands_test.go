@@ -45,11 +45,17 @@ type cli map[string][]string
 
 // readCLI reads docs/cli, which a test of cmd/lockstep keeps equal to the program.
 func readCLI(all map[string]string) cli {
+	_, connectionFlags, _ := strings.Cut(all["docs/cli/lockstep.md"], "### Options")
+	connectionFlags = strings.Replace(connectionFlags, "--version", "", 1)
+
 	c := make(cli)
 	for page, text := range all {
 		if name, ok := strings.CutPrefix(page, "docs/cli/"); ok {
 			name = strings.ReplaceAll(strings.TrimSuffix(name, ".md"), "_", " ")
 			_, options, _ := strings.Cut(text, "### Options")
+			if strings.Contains(options, "[connection flags]") {
+				options += connectionFlags
+			}
 			for _, m := range listedFlag.FindAllStringSubmatch(options, -1) {
 				c[name] = append(c[name], m[1], m[2])
 			}
