@@ -21,6 +21,10 @@ import (
 
 const statusJSONPage = referenceDir + "status-json.md"
 
+// omittedFields are still sent, because the manual of 1.4.0 teaches them. The page leaves them out, so that a later release can
+// remove them.
+var omittedFields = []string{"Cluster.Problems", "Cluster.Warnings", "Cluster.Limits", "Node.Coordinators"}
+
 // The page is written from the comments of the fields of status.Cluster, and of the types in it. Only the first paragraph of a
 // comment is used, so notes for developers go into a second one.
 func TestStatusJSONPage(t *testing.T) {
@@ -31,7 +35,7 @@ func TestStatusJSONPage(t *testing.T) {
 	fields := documentedFields(w.page.String())
 	for _, field := range documentedFields(manualpage.Generated(t, statusJSONPage)) {
 		if !slices.Contains(fields, field) {
-			t.Errorf("%s is gone, but a released field must stay; if it was never released, delete its row from the page", field)
+			t.Errorf("%s is gone, but the manual teaches it; if CONTRIBUTING.md allows that, delete its row from the page", field)
 		}
 	}
 
@@ -89,6 +93,8 @@ func (w *statusJSONWriter) fields(typ reflect.Type) (all []jsonField) {
 		field := typ.Field(i)
 		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 		switch {
+		case slices.Contains(omittedFields, typ.Name()+"."+field.Name):
+			continue
 		case field.Anonymous && name == "":
 			all = append(all, w.fields(field.Type)...)
 		case field.IsExported() && name != "-":

@@ -43,16 +43,16 @@ func NewReporter(self int32, clusterID string, n *raftnode.Node, m *monitor.Moni
 type Cluster struct {
 	ClusterID string `json:"cluster_id"` // the id of the cluster
 	NodeID    int32  `json:"node_id"`    // the node that was asked
-	Healthy   bool   `json:"healthy"`    // true if there are no problems
+	Healthy   bool   `json:"healthy"`    // true if every finding is only a warning
 	// Problems are messages that say why the cluster is not healthy.
 	Problems []string `json:"problems,omitempty"`
 	// Warnings are messages about things that need attention, but do not affect health.
 	Warnings []string `json:"warnings,omitempty"`
 	// Limits are the problems that only concern clients, such as a limit that refuses them.
 	Limits []string `json:"limits,omitempty"`
-	// Findings are everything that needs attention, the worst first. Only a node of an older release omits this list.
+	// Findings are everything that needs attention, the worst first.
 	//
-	// Shown covers such a node. Problems, Warnings and Limits hold the messages of the findings.
+	// Problems, Warnings and Limits hold the messages of the findings.
 	Findings []finding.Finding `json:"findings"`
 	Nodes    []Node            `json:"nodes"`  // the cluster's nodes
 	Groups   []Group           `json:"groups"` // the Raft groups, not the consumer groups
@@ -114,8 +114,8 @@ type Node struct {
 	Segments *monitor.SegmentsReport `json:"segments,omitempty"`
 	Rack     string                  `json:"rack,omitempty"` // the node.rack
 	State    NodeState               `json:"state"`          // "up", "stopping", "suspect" or "down"
-	// Exchange is whether a drained node's broker is being exchanged: "running", "none" or "unknown". It is unknown if the node runs
-	// an older release, or if no running node has heard from it.
+	// Exchange is whether a drained node's broker is being exchanged: "running", "none" or "unknown". It is unknown if no running
+	// node has heard from it.
 	Exchange monitor.ExchangeState `json:"exchange,omitempty"`
 	// Silent is the time since the node's last report in nanoseconds, or -1 if there was none.
 	Silent time.Duration `json:"silent_ns"`
@@ -123,7 +123,7 @@ type Node struct {
 	Absence *Absence `json:"absence,omitempty"`
 	// ClockOffset is how far the node's clock is ahead of the majority's.
 	ClockOffset *float64 `json:"clock_offset_seconds,omitempty"`
-	// Sync is the speed of the disk that holds data_dir. It is absent for a node that is down or runs an older release.
+	// Sync is the speed of the disk that holds data_dir. It is absent for a node that is down.
 	Sync *monitor.SyncReport `json:"sync,omitempty"`
 	// Losses is present for a node that has recently lost leadership because of a failure.
 	Losses monitor.LossReport `json:"leadership_losses,omitzero"`
