@@ -12,7 +12,7 @@ import (
 
 const (
 	cliDocs     = "../../docs/cli"
-	makeCLIDocs = "run: make cli-docs"
+	makeCLIDocs = "run: make docs"
 )
 
 // docs/cli is what the commands say of themselves.
@@ -35,6 +35,35 @@ func TestCLIDocsAreUpToDate(t *testing.T) {
 		kept, err := os.ReadFile(filepath.Join(cliDocs, name))
 		if err != nil || !bytes.Equal(made, kept) {
 			t.Errorf("docs/cli/%s differs from the command; %s", name, makeCLIDocs)
+		}
+	}
+}
+
+// A flag with a meaning of its own stays on the command's page, and a man page has all flags.
+func TestMarkdownListsTheConnectionFlagsOnce(t *testing.T) {
+	dir := t.TempDir()
+	for _, format := range []string{formatMarkdown, formatMan} {
+		if err := writeManual(rootCommand(), dir, format); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	for _, c := range []struct {
+		file, text string
+		want       bool
+	}{
+		{"lockstep.md", "--token-file string", true},
+		{"lockstep_topics.md", "--token-file string", false},
+		{"lockstep_topics.md", "--admin strings", false},
+		{"lockstep_topics.md", connectionFlagsLink, true},
+		{"lockstep_rebuild.md", "--admin string", true},
+		{"lockstep_serve.md", "--config string", true},
+		{"lockstep_serve.md", connectionFlagsLink, false},
+		{"lockstep-topics.1", "--token-file", true},
+	} {
+		page, err := os.ReadFile(filepath.Join(dir, c.file))
+		if err != nil || strings.Contains(string(page), c.text) != c.want {
+			t.Errorf("%s: want %q to be there: %v; error: %v", c.file, c.text, c.want, err)
 		}
 	}
 }

@@ -43,7 +43,7 @@ func NewReporter(self int32, clusterID string, n *raftnode.Node, m *monitor.Moni
 type Cluster struct {
 	ClusterID string `json:"cluster_id"` // the id of the cluster
 	NodeID    int32  `json:"node_id"`    // the node that was asked
-	Healthy   bool   `json:"healthy"`    // true if there are no problems
+	Healthy   bool   `json:"healthy"`    // true if every finding is only a warning
 	// Problems are messages that say why the cluster is not healthy.
 	Problems []string `json:"problems,omitempty"`
 	// Warnings are messages about things that need attention, but do not affect health.
