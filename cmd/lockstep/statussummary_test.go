@@ -7,13 +7,12 @@ import (
 	"testing"
 
 	"lockstep/internal/cluster/status"
+	"lockstep/internal/sys/finding"
 	"lockstep/transport"
 )
 
 func TestScriptsDoNotTakeTheSummaryForATable(t *testing.T) {
-	st := sampleStatus()
-	st.Healthy = false
-	st.Problems = []string{"node 2 is unreachable"}
+	st := withFindings(sampleStatus(), finding.New(finding.NodeDown, "node 2 is down"))
 	st.Nodes[1] = status.Node{ID: 2, Absence: &status.Absence{Seconds: 58, Fault: transport.FaultRefused, Reason: "a\n2 b\x1b[2J"}}
 
 	var out strings.Builder
