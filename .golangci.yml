@@ -379,6 +379,13 @@ linters:
           deny:
             - {pkg: lockstep/, desc: "kafkaclient is a second opinion: it shares no codec with the node"}
             - {pkg: github.com/twmb/franz-go, desc: "kafkaclient is a second opinion: it shares no codec with the node"}
+        plumbing:
+          list-mode: lax
+          files: [$all]
+          allow: [github.com/KimMachineGun/automemlimit/memlimit, github.com/coreos/go-systemd/v22]
+          deny:
+            - {pkg: github.com/KimMachineGun/automemlimit, desc: "importing it sets the collector's limit, which cmd/lockstep derives from the budget: use its package memlimit"}
+            - {pkg: github.com/coreos/go-systemd, desc: "only raft-wal needs this old version: use go-systemd/v22"}
         testkit:
           list-mode: lax
           files: ["!${base-path}/internal/testkit/**", "!${base-path}/e2e/**", "!$test"]
@@ -400,6 +407,7 @@ linters:
         - (net.Listener).Close
         - (*net.TCPConn).Close
         - (*os.File).Close
+        - (*github.com/gofrs/flock.Flock).Close
         - (*math/rand.Rand).Read
         - (*math/rand/v2.ChaCha8).Read
         - fmt.Fprint
