@@ -3,6 +3,8 @@ package configs
 import (
 	"slices"
 	"strings"
+
+	"github.com/agnivade/levenshtein"
 )
 
 // maxComparedKey limits the work of nearest. It is more than twice the longest key.
@@ -27,13 +29,13 @@ const misplaced = 2
 
 func keyDistance(name, candidate string) int {
 	flatName, flat := flatten(name), flatten(candidate)
-	d := editDistance(flatName, flat)
+	d := levenshtein.ComputeDistance(flatName, flat)
 	if flatName != "" && strings.HasPrefix(flat, flatName) {
 		d = min(d, 1+len(flat)-len(flatName), 2) // name lacks its end
 	}
 	if _, unsectioned, ok := strings.Cut(candidate, "."); ok {
-		d = min(d, misplaced+editDistance(flatName, flatten(unsectioned)),
-			misplaced+editDistance(flatten(lastPart(name)), flatten(lastPart(candidate))))
+		d = min(d, misplaced+levenshtein.ComputeDistance(flatName, flatten(unsectioned)),
+			misplaced+levenshtein.ComputeDistance(flatten(lastPart(name)), flatten(lastPart(candidate))))
 	}
 	return d
 }
@@ -43,23 +45,3 @@ func flatten(key string) string {
 }
 
 func lastPart(path string) string { return path[strings.LastIndex(path, ".")+1:] }
-
-// editDistance returns the Levenshtein distance in bytes; keys are ASCII.
-func editDistance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := 1; i <= len(a); i++ {
-		diagonal := row[0]
-		row[0] = i
-		for j := 1; j <= len(b); j++ {
-			cost := 1
-			if a[i-1] == b[j-1] {
-				cost = 0
-			}
-			diagonal, row[j] = row[j], min(row[j]+1, row[j-1]+1, diagonal+cost)
-		}
-	}
-	return row[len(b)]
-}

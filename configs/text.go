@@ -1,12 +1,12 @@
 package configs
 
 import (
-	"bytes"
-	"encoding/binary"
 	"fmt"
 	"strings"
-	"unicode/utf16"
 	"unicode/utf8"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // unreadable replaces a byte that is not UTF-8. It is harmless in a comment, but a key or a
@@ -17,23 +17,13 @@ const unreadable = string(utf8.RuneError)
 // insert.
 var invisible = strings.NewReplacer("\u00a0", " ", "\u202f", " ", "\u200b", "", "\ufeff", "")
 
-// decodeText returns the text of a file as UTF-8. It also accepts the encodings of Windows
-// editors.
+// decodeText returns the text of a file as UTF-8. It also accepts the UTF-16 of Windows
+// editors, which begins with a byte order mark.
 func decodeText(text []byte) string {
-	var order binary.ByteOrder
-	switch {
-	case bytes.HasPrefix(text, []byte("\xff\xfe")):
-		order = binary.LittleEndian
-	case bytes.HasPrefix(text, []byte("\xfe\xff")):
-		order = binary.BigEndian
-	default:
-		return invisible.Replace(strings.ToValidUTF8(string(text), unreadable))
-	}
-	units := make([]uint16, len(text)/2)
-	for i := range units {
-		units[i] = order.Uint16(text[2*i:])
-	}
-	return invisible.Replace(string(utf16.Decode(units)))
+	decoded, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), text) // the decoder replaces what it cannot read
+	// A Unix tool that appends a newline to UTF-16 leaves half a character at the end.
+	whole := strings.TrimSuffix(string(decoded), unreadable)
+	return invisible.Replace(strings.ToValidUTF8(whole, unreadable))
 }
 
 // syntaxHint finds a common mistake and names its line. The YAML decoder names no line for

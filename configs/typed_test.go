@@ -52,6 +52,7 @@ func TestLoadReadsFilesOfWindows(t *testing.T) {
 	for name, text := range map[string]string{
 		"byte order mark": "\ufeff" + minimal, "line ends": strings.ReplaceAll(minimal, "\n", "\r\n"),
 		"UTF-16, little endian": string(little), "UTF-16, big endian": string(big),
+		"UTF-16 with an appended newline": string(little) + "\n",
 	} {
 		if got := mustLoad(t, text, nil, nil); !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: got %+v, want %+v", name, got, want)
@@ -67,6 +68,8 @@ func TestLoadNamesTheLine(t *testing.T) {
 		"log:\n  level: \x01":          "line 2 holds a control character",
 		"log: {}\n---\nraft: {}":       "remove one of the two, this one begins on line 3",
 		"cluster:\n  id: M\xfcnchen\n": "cluster.id (line 2): \"M\ufffdnchen\" is not UTF-8",
+		"\ufeffcluster:\n  id: M\xfc":  "cluster.id (line 2): \"M\ufffd\" is not UTF-8",
+		"l\x00o\x00g\x00:\x00":         "line 1 holds a control character", // UTF-16 without a byte order mark
 	} {
 		if _, err := Load(write(t, text), nil, nil); !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), message) {
 			t.Errorf("%q: got %v, want it to contain %q", text, err, message)
