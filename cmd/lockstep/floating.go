@@ -2,8 +2,10 @@ package main
 
 import (
 	"errors"
+	"sync"
 	"time"
 
+	"github.com/coreos/go-systemd/v22/daemon"
 	"github.com/spf13/cobra"
 
 	"lockstep/internal/floating"
@@ -52,13 +54,20 @@ still running.`,
 	return cmd
 }
 
-// feedWatchdog returns a function that tells the service manager, once a second, that the process works.
+// feedWatchdog returns a function that tells the service manager, once a second, that the process works. That function
+// does not wait for the manager, because the helper must give up its addresses in time even if the manager is frozen.
 func feedWatchdog() func() {
+	const state = daemon.SdNotifyReady + "\n" + daemon.SdNotifyWatchdog
 	var last time.Time
+	var sending sync.Mutex
 	return func() {
-		if time.Since(last) >= time.Second {
-			last = time.Now()
-			_ = notifyManager(notifyReady+"\nWATCHDOG=1", "holds the addresses that lockstep status shows") // the manager then restarts it
+		if time.Since(last) < time.Second || !sending.TryLock() {
+			return
 		}
+		last = time.Now()
+		go func() {
+			defer sending.Unlock()
+			_ = notifyManager(state, "holds the addresses that lockstep status shows") // after a failure, the manager restarts the helper
+		}()
 	}
 }

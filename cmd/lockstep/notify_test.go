@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coreos/go-systemd/v22/daemon"
+
 	"lockstep/internal/node"
 )
 
@@ -41,7 +43,7 @@ func TestNotifyManager(t *testing.T) {
 	for _, name := range []string{filepath.Join(shortDir(t), "n"), "@lockstep-" + filepath.Base(t.TempDir()) + time.Now().Format("150405.000000")} {
 		conn := manager(t, name)
 		t.Setenv(notifyEnv, name)
-		if err := notifyManager(notifyReady, "node 1\nserves"); err != nil {
+		if err := notifyManager(daemon.SdNotifyReady, "node 1\nserves"); err != nil {
 			t.Fatal(err)
 		}
 		if got := heard(t, conn, patience); got != "READY=1\nSTATUS=node 1 serves\n" {
@@ -49,13 +51,47 @@ func TestNotifyManager(t *testing.T) {
 		}
 	}
 	t.Setenv(notifyEnv, "")
-	if err := notifyManager(notifyReady, ""); err != nil {
+	if err := notifyManager(daemon.SdNotifyReady, ""); err != nil {
 		t.Errorf("without a manager: %v", err)
 	}
 	t.Setenv(notifyEnv, "/nowhere/to/be/found")
-	if err := notifyManager(notifyReady, ""); !errors.Is(err, syscall.ENOENT) {
+	if err := notifyManager(daemon.SdNotifyReady, ""); !errors.Is(err, syscall.ENOENT) {
 		t.Errorf("a socket that is not there: %v", err)
 	}
+}
+
+func TestWatchdogDoesNotWaitForAFrozenManager(t *testing.T) {
+	name := filepath.Join(shortDir(t), "n")
+	conn := manager(t, name)
+	t.Setenv(notifyEnv, name)
+	queued := fillSocket(t, name)
+
+	feedWatchdog()()
+
+	for range queued {
+		heard(t, conn, patience)
+	}
+	if got := heard(t, conn, patience); !strings.HasPrefix(got, "READY=1\nWATCHDOG=1\nSTATUS=") {
+		t.Errorf("the manager heard %q when it read again", got)
+	}
+}
+
+// fillSocket sends messages until the socket's queue is full, and returns their number.
+func fillSocket(t *testing.T, name string) (queued int) {
+	t.Helper()
+	for ; queued < 10_000; queued++ {
+		sender, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Net: "unixgram", Name: name})
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = sender.SetWriteDeadline(time.Now().Add(100 * time.Millisecond))
+		_, err = sender.Write([]byte("STATUS=filler"))
+		sender.Close()
+		if err != nil {
+			break
+		}
+	}
+	return queued
 }
 
 // shortDir is for sockets, whose names are at most 107 bytes.

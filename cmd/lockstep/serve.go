@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/coreos/go-systemd/v22/daemon"
 	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/cobra"
 
@@ -140,9 +141,9 @@ func serve(cfg configs.Config, queue *logqueue.Queue) error {
 	if cfg.Node.Witness {
 		does = "is the witness"
 	}
-	notify(notifyReady, fmt.Sprintf("node %d %s; lockstep status --admin %s shows the cluster's health", cfg.Node.ID, does, node.AdminAddress(cfg)))
+	notify(daemon.SdNotifyReady, fmt.Sprintf("node %d %s; lockstep status --admin %s shows the cluster's health", cfg.Node.ID, does, node.AdminAddress(cfg)))
 	why := untilStopped(n, log, signals)
-	notify(notifyStopping, "transferring leadership and letting clients finish")
+	go notify(daemon.SdNotifyStopping, "transferring leadership and letting clients finish") // a frozen manager must not delay the stop
 	done := make(chan error, 1)
 	go func() {
 		if why == nil && !watch.Closed(n.Left()) {
