@@ -20,7 +20,7 @@ func limitMemory(budget configs.Size) (followState func(bytes int)) {
 		return func(int) {}
 	}
 
-	m, _ := doctor.ReadMemory(os.DirFS("/")) // if this is not Linux, only the budget limits
+	m, _ := doctor.ReadMemory() // if this is not Linux, only the budget limits
 	var current configs.Size
 	followState = func(bytes int) {
 		if goal := memoryGoal(budget, configs.Size(bytes), configs.Size(m.LimitBytes)); goal != current {

@@ -141,7 +141,7 @@ func limitChecks(cfg configs.Config) []Check {
 			return ok("%d files may be open", l.Cur)
 		}},
 		{"memory", func(context.Context) []Finding {
-			m, err := ReadMemory(os.DirFS("/"))
+			m, err := ReadMemory()
 			if err != nil {
 				return unknown("compare limits.memory_budget with the machine's memory", "%v", err)
 			}

@@ -1,12 +1,11 @@
 package doctor
 
 import (
+	"errors"
 	"fmt"
-	"io/fs"
-	"path"
-	"slices"
-	"strconv"
-	"strings"
+
+	"github.com/KimMachineGun/automemlimit/memlimit"
+	"github.com/prometheus/procfs"
 )
 
 // Memory is the memory that a process may use, in bytes.
@@ -15,52 +14,30 @@ type Memory struct {
 	LimitBytes   int64 // the cgroup limit of the process, at most MachineBytes
 }
 
-// ReadMemory reads /proc and /sys below root.
-func ReadMemory(root fs.FS) (Memory, error) {
-	raw, err := fs.ReadFile(root, "proc/meminfo")
+// ReadMemory returns the memory of this machine and the limit of this process. It fails on systems other than Linux.
+func ReadMemory() (Memory, error) {
+	return readMemory(procfs.DefaultMountPoint, memlimit.FromCgroup)
+}
+
+func readMemory(procDir string, cgroupLimit memlimit.Provider) (Memory, error) {
+	proc, err := procfs.NewFS(procDir)
 	if err != nil {
 		return Memory{}, err
 	}
-	var kib int64
-	if _, err := fmt.Sscanf(string(raw), "MemTotal: %d kB", &kib); err != nil {
-		return Memory{}, fmt.Errorf("read MemTotal in /proc/meminfo: %w", err)
-	}
-	m := Memory{MachineBytes: kib << 10, LimitBytes: kib << 10}
-	cgroups, err := fs.ReadFile(root, "proc/self/cgroup")
+	info, err := proc.Meminfo()
 	if err != nil {
-		return m, nil // the kernel has no control groups
+		return Memory{}, err
 	}
-	for line := range strings.Lines(string(cgroups)) {
-		m.LimitBytes = min(m.LimitBytes, cgroupLimit(root, strings.TrimSpace(line), m.MachineBytes))
+	if info.MemTotalBytes == nil {
+		return Memory{}, errors.New("/proc/meminfo has no MemTotal")
 	}
-	return m, nil
-}
 
-// cgroupLimit returns the lowest of ceiling and the memory limits of a cgroup and its parents. line is ID:CONTROLLERS:PATH from
-// /proc/self/cgroup. With cgroup v2, CONTROLLERS is empty.
-func cgroupLimit(root fs.FS, line string, ceiling int64) int64 {
-	fields := strings.SplitN(line, ":", 3)
-	if len(fields) != 3 {
-		return ceiling
+	machine := *info.MemTotalBytes
+	limit, err := cgroupLimit()
+	if err != nil { // the process has no cgroup, or no limit that it can see
+		limit = machine
 	}
-	top, file := "sys/fs/cgroup", "memory.max"
-	if fields[1] != "" {
-		top, file = "sys/fs/cgroup/memory", "memory.limit_in_bytes"
-		if !slices.Contains(strings.Split(fields[1], ","), "memory") {
-			return ceiling
-		}
-	}
-	// Skip missing directories. In a container, PATH may be the host's path, while the container's cgroup is mounted at the root.
-	for dir := path.Clean("/" + fields[2]); ; dir = path.Dir(dir) {
-		if raw, err := fs.ReadFile(root, path.Join(top, dir, file)); err == nil {
-			if limit, err := strconv.ParseInt(strings.TrimSpace(string(raw)), 10, 64); err == nil { // "max" means no limit
-				ceiling = min(ceiling, limit)
-			}
-		}
-		if dir == "/" {
-			return ceiling
-		}
-	}
+	return Memory{MachineBytes: int64(machine), LimitBytes: int64(min(limit, machine))}, nil
 }
 
 // memoryFindings compares limits.memory_budget with the memory that the process may use.

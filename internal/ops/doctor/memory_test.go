@@ -1,55 +1,61 @@
 package doctor
 
 import (
+	"math"
+	"os"
+	"path/filepath"
+	"runtime"
 	"testing"
-	"testing/fstest"
+
+	"github.com/KimMachineGun/automemlimit/memlimit"
 )
 
-func memoryFiles(text map[string]string) fstest.MapFS {
-	files := fstest.MapFS{"proc/meminfo": {Data: []byte("MemTotal:        8388608 kB\nMemFree:          123456 kB\n")}}
-	for name, data := range text {
-		files[name] = &fstest.MapFile{Data: []byte(data)}
+// procWith returns a directory that stands for /proc.
+func procWith(t *testing.T, meminfo string) string {
+	t.Helper()
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "meminfo"), []byte(meminfo), 0o600); err != nil {
+		t.Fatal(err)
 	}
-	return files
+	return dir
 }
 
-// The lowest limit applies, with both cgroup v1 and v2.
+// The lower of the machine's memory and the cgroup's limit applies.
 func TestReadMemory(t *testing.T) {
 	t.Parallel()
 	const machine = 8 << 30
+	proc := procWith(t, "MemTotal:        8388608 kB\nMemFree:          123456 kB\n")
 	for name, tt := range map[string]struct {
-		files map[string]string
-		limit int64
+		cgroup uint64
+		err    error
+		limit  int64
 	}{
-		"no control groups": {nil, machine},
-		"version 2, a container": {map[string]string{"proc/self/cgroup": "0::/\n",
-			"sys/fs/cgroup/memory.max": "536870912\n"}, 512 << 20},
-		"version 2, no limit": {map[string]string{"proc/self/cgroup": "0::/system.slice/lockstep.service\n",
-			"sys/fs/cgroup/system.slice/lockstep.service/memory.max": "max\n"}, machine},
-		"version 2, a group above": {map[string]string{"proc/self/cgroup": "0::/system.slice/lockstep.service\n",
-			"sys/fs/cgroup/system.slice/lockstep.service/memory.max": "2147483648\n",
-			"sys/fs/cgroup/system.slice/memory.max":                  "1073741824\n"}, 1 << 30},
-		"version 1, a container that is told its path on the host": {map[string]string{"proc/self/cgroup": "12:cpu,cpuacct:/docker/0a1b\n7:memory:/docker/0a1b\n0::/docker/0a1b\n",
-			"sys/fs/cgroup/memory/memory.limit_in_bytes": "268435456\n"}, 256 << 20},
-		"version 1, no limit": {map[string]string{"proc/self/cgroup": "7:memory:/\n",
-			"sys/fs/cgroup/memory/memory.limit_in_bytes": "9223372036854771712\n"}, machine},
-		"version 1, a group above": {map[string]string{"proc/self/cgroup": "7:memory:/kafka/lockstep\n",
-			"sys/fs/cgroup/memory/kafka/lockstep/memory.limit_in_bytes": "9223372036854771712\n",
-			"sys/fs/cgroup/memory/kafka/memory.limit_in_bytes":          "3221225472\n"}, 3 << 30},
-		"another controller's group": {map[string]string{"proc/self/cgroup": "3:cpu:/small\n",
-			"sys/fs/cgroup/memory/small/memory.limit_in_bytes": "1048576\n"}, machine},
-		"malformed lines": {map[string]string{"proc/self/cgroup": "\nnothing\n"}, machine},
+		"no control groups":         {err: memlimit.ErrNoCgroup, limit: machine},
+		"no limit":                  {err: memlimit.ErrNoLimit, limit: machine},
+		"an unreadable limit":       {err: os.ErrPermission, limit: machine},
+		"a container":               {cgroup: 512 << 20, limit: 512 << 20},
+		"a limit above the machine": {cgroup: math.MaxUint64, limit: machine},
 	} {
-		got, err := ReadMemory(memoryFiles(tt.files))
+		got, err := readMemory(proc, func() (uint64, error) { return tt.cgroup, tt.err })
 		if want := (Memory{MachineBytes: machine, LimitBytes: tt.limit}); err != nil || got != want {
 			t.Errorf("%s: %+v, %v; want %+v", name, got, err, want)
 		}
 	}
-	if _, err := ReadMemory(fstest.MapFS{}); err == nil {
+	if _, err := readMemory(t.TempDir(), memlimit.Limit(1)); err == nil {
 		t.Error("no /proc/meminfo, and no error")
 	}
-	if _, err := ReadMemory(fstest.MapFS{"proc/meminfo": {Data: []byte("nothing\n")}}); err == nil {
+	if _, err := readMemory(procWith(t, "MemFree: 123456 kB\n"), memlimit.Limit(1)); err == nil {
 		t.Error("no MemTotal, and no error")
+	}
+}
+
+func TestReadMemoryOfThisMachine(t *testing.T) {
+	t.Parallel()
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux has /proc/meminfo")
+	}
+	if m, err := ReadMemory(); err != nil || m.LimitBytes <= 0 || m.LimitBytes > m.MachineBytes {
+		t.Errorf("%+v, %v", m, err)
 	}
 }
 
