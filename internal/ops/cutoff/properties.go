@@ -5,24 +5,24 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
+
+	"github.com/prometheus/procfs"
 )
 
 // ProcessesWithFile returns the Kafka processes that were started with a server.properties. It leaves out those in other network
 // namespaces, because the same path means another file in a container.
 func ProcessesWithFile(path string) (pids []int) {
 	ownNetwork, _ := os.Readlink(procFile(0, "ns/net")) // without /proc, no process is found
-	processes, _ := os.ReadDir("/proc")
+	processes, _ := procfs.AllProcs()
 	for _, p := range processes {
-		pid, err := strconv.Atoi(p.Name())
-		if err != nil || !isKafka(pid) {
+		if !isKafka(p) {
 			continue
 		}
 
-		network, _ := os.Readlink(procFile(pid, "ns/net")) // a process that has ended matches nothing
-		if file, _ := PropertiesFile(pid); file == path && network == ownNetwork {
-			pids = append(pids, pid)
+		network, _ := os.Readlink(procFile(p.PID, "ns/net")) // a process that has ended matches nothing
+		if file, _ := PropertiesFile(p.PID); file == path && network == ownNetwork {
+			pids = append(pids, p.PID)
 		}
 	}
 	return pids
@@ -30,12 +30,15 @@ func ProcessesWithFile(path string) (pids []int) {
 
 // PropertiesFile returns the server.properties of a Kafka process, which is the argument after the main class.
 func PropertiesFile(pid int) (string, error) {
-	line, err := os.ReadFile(procFile(pid, "cmdline"))
+	process, err := procfs.NewProc(pid)
+	if err != nil {
+		return "", err
+	}
+	args, err := process.CmdLine()
 	if err != nil {
 		return "", err
 	}
 
-	args := strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")
 	i := slices.IndexFunc(args, func(arg string) bool { return arg == "kafka.Kafka" || strings.HasSuffix(arg, ".SupportedKafka") })
 	if i < 0 || i+1 == len(args) {
 		return "", fmt.Errorf("the command line of the broker (process %d) does not show its server.properties", pid)

@@ -1,18 +1,16 @@
 package cutoff
 
 import (
-	"encoding/binary"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
 	"net"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
+
+	"github.com/prometheus/procfs"
 
 	"lockstep/configs"
 )
@@ -43,15 +41,16 @@ func findKafka(listeners []configs.Listener, container int) (*Broker, error) {
 		return !s.listens || !slices.ContainsFunc(listeners, s.serves)
 	})
 
-	processes, err := os.ReadDir("/proc")
+	processes, err := procfs.AllProcs()
 	if err != nil {
 		return nil, fmt.Errorf("list the processes: %w", err)
 	}
 	for _, p := range processes {
-		if pid, err := strconv.Atoi(p.Name()); err == nil && isKafka(pid) {
-			if own := ownedBy(pid, all); len(own) > 0 {
-				return &Broker{pid: pid, listeners: own}, nil
-			}
+		if !isKafka(p) {
+			continue
+		}
+		if own := ownedBy(p.PID, all); len(own) > 0 {
+			return &Broker{pid: p.PID, listeners: own}, nil
 		}
 	}
 	return nil, errors.New("no Kafka process on this machine appears to listen on the node's ports; this check needs root")
@@ -67,20 +66,21 @@ func (s socket) serves(l configs.Listener) bool {
 }
 
 // isKafka matches a JVM, whose main class may be in a file of arguments, and Kafka's native image.
-func isKafka(pid int) bool {
-	line, _ := os.ReadFile(procFile(pid, "cmdline")) // a process that has ended matches nothing
-	program, _, _ := strings.Cut(string(line), "\x00")
-	return slices.Contains([]string{"java", "kafka.Kafka"}, filepath.Base(program))
+func isKafka(p procfs.Proc) bool {
+	args, _ := p.CmdLine() // a process that has ended matches nothing
+	return len(args) > 0 && slices.Contains([]string{"java", "kafka.Kafka"}, filepath.Base(args[0]))
 }
 
 // openFiles returns the targets of a process's file descriptors. A process that has ended has none.
 func openFiles(pid int) map[string]bool {
-	dir, links := procFile(pid, "fd"), make(map[string]bool)
-	entries, _ := os.ReadDir(dir)
-	for _, e := range entries {
-		if link, err := os.Readlink(filepath.Join(dir, e.Name())); err == nil { // otherwise it was closed meanwhile
-			links[link] = true
-		}
+	process, err := procfs.NewProc(pid)
+	if err != nil {
+		return nil
+	}
+	targets, _ := process.FileDescriptorTargets()
+	links := make(map[string]bool, len(targets))
+	for _, target := range targets {
+		links[target] = true
 	}
 	return links
 }
@@ -151,50 +151,46 @@ func (b *Broker) hasClosed() bool {
 }
 
 // readSockets returns the TCP sockets in the network namespace of a process.
-func readSockets(pid int) (all []socket, err error) {
-	for _, name := range []string{"net/tcp", "net/tcp6"} {
-		text, err := os.ReadFile(procFile(pid, name))
-		if name == "net/tcp6" && errors.Is(err, fs.ErrNotExist) { // the kernel has no IPv6
-			break
-		} else if err != nil {
-			return nil, fmt.Errorf("read the broker's sockets: %w", err)
-		}
-
-		for line := range strings.Lines(string(text)) {
-			if s, ok := parseSocket(line); ok {
-				all = append(all, s)
-			}
-		}
+func readSockets(pid int) ([]socket, error) {
+	all, err := socketsIn(procFile(pid, ""))
+	if err != nil {
+		return nil, fmt.Errorf("read the broker's sockets: %w", err)
 	}
 	return all, nil
 }
 
-// parseSocket returns false for the heading.
-func parseSocket(line string) (s socket, ok bool) {
-	const local, remote, state, queues, inode = 1, 2, 3, 4, 9
-	const stateListen, nothingReceived = "0A", ":00000000"
-
-	fields := strings.Fields(line)
-	if len(fields) <= inode {
-		return s, false
+// socketsIn reads the tables of sockets below the directory of a process.
+//
+//nolint:staticcheck // procfs recommends netlink instead, which would have to enter the broker's network namespace
+func socketsIn(dir string) (all []socket, err error) {
+	const stateListen = 0x0A
+	proc, err := procfs.NewFS(dir)
+	if err != nil {
+		return nil, err
 	}
-	s = socket{local: parseAddress(fields[local]), remote: parseAddress(fields[remote]), listens: fields[state] == stateListen,
-		unread: !strings.HasSuffix(fields[queues], nothingReceived), link: "socket:[" + fields[inode] + "]"}
-	return s, s.local.IsValid()
+	v4, err := proc.NetTCP()
+	if err != nil {
+		return nil, err
+	}
+	v6, err := proc.NetTCP6()
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a kernel without IPv6 has no such table
+		return nil, err
+	}
+
+	for _, line := range slices.Concat(v4, v6) {
+		all = append(all, socket{
+			local:   addrPort(line.LocalAddr, line.LocalPort),
+			remote:  addrPort(line.RemAddr, line.RemPort),
+			listens: line.St == stateListen,
+			unread:  line.RxQueue > 0,
+			link:    fmt.Sprintf("socket:[%d]", line.Inode),
+		})
+	}
+	return all, nil
 }
 
-// parseAddress reads ADDRESS:PORT in hexadecimal. The kernel prints each four bytes of the address as a number of this machine.
-func parseAddress(text string) netip.AddrPort {
-	host, portText, _ := strings.Cut(text, ":")
-	raw, hostErr := hex.DecodeString(host)
-	port, portErr := strconv.ParseUint(portText, 16, 16)
-	if hostErr != nil || portErr != nil || len(raw)%4 != 0 {
-		return netip.AddrPort{}
-	}
-
-	for word := range slices.Chunk(raw, 4) {
-		binary.NativeEndian.PutUint32(word, binary.BigEndian.Uint32(word))
-	}
-	addr, _ := netip.AddrFromSlice(raw) // another length gives the invalid address
+// addrPort turns an IPv4-mapped address into IPv4. Java's sockets have such addresses, but their packets are IPv4.
+func addrPort(ip net.IP, port uint64) netip.AddrPort {
+	addr, _ := netip.AddrFromSlice(ip) // procfs returns 4 or 16 bytes
 	return netip.AddrPortFrom(addr.Unmap(), uint16(port))
 }

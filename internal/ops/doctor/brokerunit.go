@@ -1,10 +1,10 @@
 package doctor
 
 import (
-	"fmt"
-	"os"
 	"slices"
 	"strings"
+
+	"github.com/prometheus/procfs"
 
 	"lockstep/configs"
 	"lockstep/internal/adopt/leaving"
@@ -61,8 +61,14 @@ func findLocalBroker(cfg configs.Config, configFile string) *localBroker {
 
 // isInService reports whether a system service of systemd runs a process.
 func isInService(pid int) bool {
-	cgroups, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid)) // a process that has ended is in none
-	return strings.Contains(string(cgroups), ".service\n") && !strings.Contains(string(cgroups), "/user.slice/")
+	process, err := procfs.NewProc(pid)
+	if err != nil {
+		return false
+	}
+	cgroups, _ := process.Cgroups() // a process that has ended is in none
+	isService := func(c procfs.Cgroup) bool { return strings.HasSuffix(c.Path, ".service") }
+	isOfUser := func(c procfs.Cgroup) bool { return strings.Contains(c.Path, "/user.slice/") }
+	return slices.ContainsFunc(cgroups, isService) && !slices.ContainsFunc(cgroups, isOfUser)
 }
 
 // FindBypass reports a broker on this machine that has the clients' port, or whose file has lost Lockstep's lines.

@@ -5,11 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
+
+	"github.com/prometheus/procfs"
 
 	"lockstep/configs"
 	"lockstep/internal/broker"
@@ -104,12 +104,15 @@ func unitOf(pid int, units []unitState, named bool) (string, error) {
 
 // wrapperOf returns the parent of a process if that is one of the wrappers or a script, and otherwise 0.
 func wrapperOf(pid int) int {
-	parent := parentOf(pid)
-	program, err := os.Readlink("/proc/" + strconv.Itoa(parent) + "/exe")
+	parent, err := procfs.NewProc(parentOf(pid))
+	if err != nil {
+		return 0
+	}
+	program, err := parent.Executable()
 	if err != nil || !slices.Contains(wrappers, filepath.Base(program)) {
 		return 0
 	}
-	return parent
+	return parent.PID
 }
 
 func descends(pid, ancestor int) bool {
@@ -121,8 +124,8 @@ func descends(pid, ancestor int) bool {
 
 // parentOf returns 0 for a process that has ended.
 func parentOf(pid int) int {
-	id, _ := strconv.Atoi(processStatus(pid, "PPid"))
-	return id
+	stat, _ := processStat(pid)
+	return stat.PPID
 }
 
 // awaitExit reports whether the processes have ended before ctx.
@@ -137,17 +140,15 @@ func awaitExit(ctx context.Context, pids ...int) bool {
 
 // isRunning is false for a zombie, unless its other threads still hold its files and ports.
 func isRunning(pid int) bool {
-	state := processStatus(pid, "State")
-	if strings.HasPrefix(state, "Z") {
-		return processStatus(pid, "Threads") != "1"
-	}
-	return state != ""
+	stat, err := processStat(pid)
+	return err == nil && (stat.State != "Z" || stat.NumThreads > 1)
 }
 
-// processStatus returns a field of /proc/PID/status, or "" for a process that has ended.
-func processStatus(pid int, field string) string {
-	text, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/status")
-	_, rest, _ := strings.Cut(string(text), "\n"+field+":")
-	value, _, _ := strings.Cut(rest, "\n")
-	return strings.TrimSpace(value)
+// processStat fails for a process that has ended.
+func processStat(pid int) (procfs.ProcStat, error) {
+	process, err := procfs.NewProc(pid)
+	if err != nil {
+		return procfs.ProcStat{}, err
+	}
+	return process.Stat()
 }

@@ -4,12 +4,13 @@ import (
 	"context"
 	"io"
 	"net"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/prometheus/procfs"
 
 	"lockstep/internal/sys/watch"
 )
@@ -33,28 +34,28 @@ func ListPorts(ctx context.Context, addr string) error {
 	accept(ctx, l, func(client net.Conn) {
 		defer client.Close()
 
-		v4, _ := os.ReadFile("/proc/net/tcp")
-		v6, _ := os.ReadFile("/proc/net/tcp6") // it is missing without IPv6
+		ports := openPorts(procfs.DefaultMountPoint)
 		client.SetDeadline(time.Now().Add(dialTimeout))
-		_, _ = io.WriteString(client, strings.Join(openPorts(string(v4)+string(v6)), " ")+"\n") // the node asks again
+		_, _ = io.WriteString(client, strings.Join(ports, " ")+"\n") // the node asks again
 	})
 	return nil
 }
 
-// openPorts reads the kernel's table of sockets. It leaves out a port that is bound to one address. Kafka's are, and through
+// openPorts reads the kernel's tables of sockets. It leaves out a port that is bound to one address. Kafka's are, and through
 // them clients would bypass the node.
-func openPorts(table string) (ports []string) {
-	const listening = "0A"
-	for line := range strings.Lines(table) {
-		fields := strings.Fields(line)
-		if len(fields) < 4 || fields[3] != listening {
-			continue
-		}
-
-		host, hex, _ := strings.Cut(fields[1], ":")
-		port, err := strconv.ParseUint(hex, 16, 16)
-		if err == nil && strings.Trim(host, "0") == "" {
-			ports = append(ports, strconv.FormatUint(port, 10))
+//
+//nolint:staticcheck // procfs recommends netlink instead, which needs a kernel module that a container cannot rely on
+func openPorts(procDir string) (ports []string) {
+	const stateListen = 0x0A
+	proc, err := procfs.NewFS(procDir)
+	if err != nil {
+		return nil
+	}
+	v4, _ := proc.NetTCP()  // the node asks again
+	v6, _ := proc.NetTCP6() // the table is missing without IPv6
+	for _, socket := range slices.Concat(v4, v6) {
+		if socket.St == stateListen && socket.LocalAddr.IsUnspecified() {
+			ports = append(ports, strconv.FormatUint(socket.LocalPort, 10))
 		}
 	}
 	return ports

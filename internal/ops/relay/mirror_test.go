@@ -4,8 +4,9 @@ import (
 	"context"
 	"io"
 	"net"
+	"os"
+	"path/filepath"
 	"slices"
-	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -13,29 +14,38 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-const socketTable = `  sl  local_address rem_address   st tx_queue rx_queue
-   0: 00000000:270F 00000000:0000 0A 00000000:00000000
-   1: 020013AC:4A94 00000000:0000 0A 00000000:00000000
-   2: 00000000:9C40 030013AC:2384 01 00000000:00000000
-   0: 00000000000000000000000000000000:24B8 00000000000000000000000000000000:0000 0A 00000000:00000000
-   1: 0000000000000000FFFF0000020013AC:4A95 00000000000000000000000000000000:0000 0A 00000000:00000000
+const (
+	tcpTable = `  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode
+   0: 00000000:270F 00000000:0000 0A 00000000:00000000 00:00000000 00000000 0 0 101
+   1: 020013AC:4A94 00000000:0000 0A 00000000:00000000 00:00000000 00000000 0 0 102
+   2: 00000000:9C40 030013AC:2384 01 00000000:00000000 00:00000000 00000000 0 0 103
 `
+	tcp6Table = `  sl  local_address remote_address st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode
+   0: 00000000000000000000000000000000:24B8 00000000000000000000000000000000:0000 0A 00000000:00000000 00:00000000 00000000 0 0 104
+   1: 0000000000000000FFFF0000020013AC:4A95 00000000000000000000000000000000:0000 0A 00000000:00000000 00:00000000 00000000 0 0 105
+`
+)
 
 func TestPortsOfOneAddressAreNotListed(t *testing.T) {
-	if got := openPorts(socketTable); !slices.Equal(got, []string{"9999", "9400"}) {
-		t.Errorf("%q", got)
-	}
-}
-
-func FuzzOpenPorts(f *testing.F) {
-	f.Add(socketTable)
-	f.Fuzz(func(t *testing.T, table string) {
-		for _, port := range openPorts(table) {
-			if _, err := strconv.ParseUint(port, 10, 16); err != nil {
-				t.Error(err)
-			}
+	proc := t.TempDir()
+	writeTable := func(name, table string) {
+		t.Helper()
+		if err := os.MkdirAll(filepath.Join(proc, "net"), 0o700); err != nil {
+			t.Fatal(err)
 		}
-	})
+		if err := os.WriteFile(filepath.Join(proc, "net", name), []byte(table), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	writeTable("tcp", tcpTable)
+	if got := openPorts(proc); !slices.Equal(got, []string{"9999"}) {
+		t.Errorf("without IPv6: %q", got)
+	}
+	writeTable("tcp6", tcp6Table)
+	if got := openPorts(proc); !slices.Equal(got, []string{"9999", "9400"}) {
+		t.Errorf("with IPv6: %q", got)
+	}
 }
 
 func TestMirrorPassesListedPortsButTheNodes(t *testing.T) {

@@ -11,9 +11,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
-	"strings"
 	"time"
+
+	"github.com/prometheus/procfs"
 
 	"lockstep/internal/broker"
 	"lockstep/internal/segment"
@@ -63,15 +63,15 @@ func KernelWriteBack() time.Duration {
 
 // kernelTime returns a setting of Linux, 0 on other systems.
 func kernelTime(name string) time.Duration {
-	raw, err := os.ReadFile("/proc/sys/vm/" + name)
+	proc, err := procfs.NewDefaultFS()
 	if err != nil {
 		return 0
 	}
-	n, err := strconv.ParseInt(strings.TrimSpace(string(raw)), 10, 32)
-	if err != nil {
+	centiseconds, err := proc.SysctlInts("vm." + name)
+	if err != nil || len(centiseconds) != 1 {
 		return 0
 	}
-	return time.Duration(n) * 10 * time.Millisecond
+	return time.Duration(centiseconds[0]) * 10 * time.Millisecond
 }
 
 // HasLogDirs reports whether a broker's log directories seem to be on this machine. It works
