@@ -2,14 +2,12 @@ package embedded
 
 import (
 	"context"
-	"errors"
 	"io"
 	"os"
 	"path/filepath"
-	"syscall"
 	"time"
 
-	"lockstep/internal/sys/watch"
+	"github.com/gofrs/flock"
 )
 
 // lockRetry is how often lockDir tries again. A blocking flock could not be cancelled.
@@ -21,17 +19,9 @@ func lockDir(ctx context.Context, dir string) (io.Closer, error) {
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return nil, err
 	}
-	f, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_CREATE|os.O_RDWR, 0o640)
-	if err != nil {
+	lock := flock.New(filepath.Join(dir, "lock"), flock.SetPermissions(0o640))
+	if _, err := lock.TryLockContext(ctx, lockRetry); err != nil {
 		return nil, err
 	}
-	for range watch.Polls(ctx, lockRetry) {
-		switch err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); {
-		case err == nil:
-			return f, nil
-		case !errors.Is(err, syscall.EWOULDBLOCK):
-			return nil, errors.Join(err, f.Close())
-		}
-	}
-	return nil, errors.Join(context.Cause(ctx), f.Close())
+	return lock, nil
 }

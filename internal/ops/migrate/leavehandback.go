@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/gofrs/flock"
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/configs"
@@ -109,12 +110,10 @@ func (l *departure) stopOwnNode(ctx context.Context) error {
 }
 
 func isLocked(path string) bool {
-	f, err := os.Open(path)
-	if err != nil {
-		return false
-	}
-	defer f.Close()
-	return errors.Is(syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB), syscall.EWOULDBLOCK)
+	lock := flock.New(path, flock.SetFlag(os.O_RDONLY)) // it must not create the file
+	defer lock.Close()
+	isFree, err := lock.TryRLock()
+	return err == nil && !isFree
 }
 
 // handBack gives the broker what it cannot have while a node writes to it, and deletes the state that would be outdated from now on.

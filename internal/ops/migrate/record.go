@@ -4,10 +4,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"syscall"
+
+	"github.com/gofrs/flock"
 
 	"lockstep/internal/sys/durable"
 )
@@ -82,25 +84,22 @@ func (r *record) write(configFile string) error {
 
 func removeRecord(configFile string) error { return durable.Remove(recordPath(configFile)) }
 
-// lockMachine keeps a second command from rolling back what the first is doing. Closing the file ends the lock.
-func lockMachine(configFile string) (*os.File, error) {
+// lockMachine keeps a second command from rolling back what the first is doing. Close ends the lock.
+func lockMachine(configFile string) (io.Closer, error) {
 	dir := filepath.Dir(configFile)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
-	f, err := os.Open(dir)
+
+	lock := flock.New(dir, flock.SetFlag(os.O_RDONLY)) // a directory cannot be opened with the default, O_CREATE
+	locked, err := lock.TryLock()
 	if err != nil {
 		return nil, err
 	}
-
-	err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
-	if errors.Is(err, syscall.EWOULDBLOCK) {
-		err = errors.New("another lockstep migrate or lockstep leave runs on this machine: wait until it has ended")
+	if !locked {
+		return nil, errors.New("another lockstep migrate or lockstep leave runs on this machine: wait until it has ended")
 	}
-	if err != nil {
-		return nil, errors.Join(err, f.Close())
-	}
-	return f, nil
+	return lock, nil
 }
 
 // IsUnfinished reports whether lockstep migrate or lockstep leave must be run again before the broker is certain to serve.

@@ -4,12 +4,15 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"syscall"
+
+	"github.com/gofrs/flock"
 
 	"lockstep/internal/sys/durable"
 )
@@ -189,14 +192,8 @@ func (c change) stage() (string, error) {
 	return f.Name(), nil
 }
 
-// lockDir keeps two commands from giving out the same node id. Closing the file ends the lock.
-func lockDir(dir string) (*os.File, error) {
-	f, err := os.Open(dir)
-	if err != nil {
-		return nil, err
-	}
-	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX); err != nil {
-		return nil, errors.Join(err, f.Close())
-	}
-	return f, nil
+// lockDir keeps two commands from giving out the same node id. Close ends the lock.
+func lockDir(dir string) (io.Closer, error) {
+	lock := flock.New(dir, flock.SetFlag(os.O_RDONLY)) // a directory cannot be opened with the default, O_CREATE
+	return lock, lock.Lock()
 }

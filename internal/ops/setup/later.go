@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -19,7 +20,7 @@ type directory struct {
 	path string
 	plan *Plan
 	signers
-	lock *os.File
+	lock io.Closer
 }
 
 func open(path string, c Certificates) (d *directory, err error) {

@@ -14,9 +14,9 @@ import (
 	"hash/crc64"
 	"os"
 	"path/filepath"
-	"syscall"
 	"time"
 
+	"github.com/gofrs/flock"
 	"go.etcd.io/bbolt"
 
 	"lockstep/internal/sys/coalesce"
@@ -121,14 +121,16 @@ func check(path string, visit func(bucket, key, value []byte)) (txid uint64, err
 		return 0, err
 	}
 	defer file.Close()
-	for end := time.Now().Add(lockWait); ; <-time.After(lockWait / 20) {
-		if err = syscall.Flock(int(file.Fd()), syscall.LOCK_SH|syscall.LOCK_NB); !errors.Is(err, syscall.EWOULDBLOCK) {
-			break
-		}
-		if time.Now().After(end) {
-			return 0, fmt.Errorf("another process has %s open (does another lockstep use this data_dir?): stop it, then start the node again", path)
-		}
+
+	ctx, cancel := context.WithTimeout(context.Background(), lockWait)
+	defer cancel()
+	lock := flock.New(path, flock.SetFlag(os.O_RDONLY))
+	defer lock.Close()
+	_, err = lock.TryRLockContext(ctx, lockWait/20)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return 0, fmt.Errorf("another process has %s open (does another lockstep use this data_dir?): stop it, then start the node again", path)
 	}
+
 	var info os.FileInfo
 	if err == nil {
 		info, err = file.Stat()
