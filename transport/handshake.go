@@ -19,28 +19,28 @@ const maxHandshakes = 128
 
 // acceptLoop accepts connections until the listener is closed.
 func (t *Transport) acceptLoop(ln net.Listener) {
-	const (
-		minDelay = 5 * time.Millisecond
-		maxDelay = time.Second
-	)
-	delay := minDelay
 	for {
+		raw, ok := t.nextConn(ln)
+		if !ok {
+			return
+		}
+		t.startHandshake(raw)
+	}
+}
+
+// nextConn reports false when the listener is closed. It retries after other errors, because a lack of file descriptors may pass.
+func (t *Transport) nextConn(ln net.Listener) (net.Conn, bool) {
+	for range watch.Retries(t.ctx, 5*time.Millisecond, time.Second) {
 		raw, err := ln.Accept()
 		if err == nil {
-			delay = minDelay
-			t.startHandshake(raw)
-			continue
+			return raw, true
 		}
 		if t.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
-			return
+			break
 		}
-		// probably out of file descriptors, which may be transient
-		t.log.Error("cannot accept peers", "error", err, "retry-in", delay)
-		if !watch.Pause(t.ctx, delay) {
-			return
-		}
-		delay = min(2*delay, maxDelay)
+		t.log.Error("cannot accept peers", "error", err)
 	}
+	return nil, false
 }
 
 // startHandshake runs the accepting side of a connection in its own goroutine.

@@ -147,29 +147,33 @@ func (s *Server) Serve() error {
 	return ErrServerClosed
 }
 
-// accept serves one listener. If accepting fails, because no file descriptor is left, it waits a
-// little longer each time, as net/http does.
+// accept serves one listener until the server stops.
 func (s *Server) accept(ln net.Listener, l Listener, early *opening) {
-	const longest = time.Second
-	delay := 5 * time.Millisecond
 	for {
+		nc, ok := s.nextClient(ln, l)
+		if !ok {
+			return
+		}
+		if !early.holds(nc, l) {
+			s.admit(nc, l)
+		}
+	}
+}
+
+// nextClient reports false when the server stops. If accepting fails, because no file descriptor is left, it waits a
+// little longer each time, as net/http does.
+func (s *Server) nextClient(ln net.Listener, l Listener) (net.Conn, bool) {
+	for range watch.Retries(s.stopCtx, 5*time.Millisecond, time.Second) {
 		nc, err := ln.Accept()
 		if err == nil {
-			delay = 5 * time.Millisecond
-			if !early.holds(nc, l) {
-				s.admit(nc, l)
-			}
-			continue
+			return nc, true
 		}
 		if s.stopCtx.Err() != nil {
-			return
+			break
 		}
 		s.notices.warn("", "accept", "accepting a client failed; check the limit of open files", "listener", l.Name, "error", err)
-		if !watch.Pause(s.stopCtx, delay) {
-			return
-		}
-		delay = min(2*delay, longest)
 	}
+	return nil, false
 }
 
 // admit starts a connection unless its client is not allowed, or there are too many.

@@ -47,7 +47,8 @@ var noRetentionConfig = map[string]string{kafkaconfig.CleanupPolicy: "delete", k
 // run retries until the restore is done. Each attempt resumes from the state of the catalog and the broker.
 func (r *Restorer) run(ctx context.Context, p *Plan) {
 	r.startedOver = make(map[string]bool)
-	for pause, lastLogged := minPause, ""; ; pause = min(2*pause, maxPause) {
+	lastLogged := ""
+	for range watch.Retries(ctx, minPause, maxPause) {
 		err := r.try(ctx, p)
 		if err == nil || errors.Is(err, errNameTaken) {
 			last := Progress{Plan: p.ID, Total: p.totalBytes(), Done: err == nil}
@@ -68,9 +69,6 @@ func (r *Restorer) run(ctx context.Context, p *Plan) {
 		}
 		r.progress.Set(Progress{Plan: p.ID, Total: p.totalBytes(), Problem: err.Error(),
 			Permanent: needsOperator(err)})
-		if !watch.Pause(ctx, pause) {
-			return
-		}
 	}
 }
 

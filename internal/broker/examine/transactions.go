@@ -240,7 +240,8 @@ func (x *transactionTest) sendUnverified(batch broker.Append) (broker.Result, er
 	}
 	x.cfg.Logger.Info("changed a setting of the broker", "setting", broker.Verification, "value", false,
 		"reason", "the nodes coordinate and verify transactions in its place")
-	for until, pause := time.Now().Add(x.settingWait), 2*time.Millisecond; ; pause = min(2*pause, 200*time.Millisecond) {
+	until := time.Now().Add(x.settingWait)
+	for range watch.Retries(x.ctx, 2*time.Millisecond, 200*time.Millisecond) {
 		late := time.Now().After(until)
 		if late {
 			if on, err := x.admin.StillVerifies(x.ctx); on || err != nil {
@@ -250,10 +251,8 @@ func (x *transactionTest) sendUnverified(batch broker.Append) (broker.Result, er
 		if r, err := x.send(batch); err != nil || !broker.Verifies(r.Code) || late {
 			return r, err
 		}
-		if !watch.Pause(x.ctx, pause) {
-			return broker.Result{}, context.Cause(x.ctx)
-		}
 	}
+	return broker.Result{}, context.Cause(x.ctx)
 }
 
 // mark writes a marker that the broker must accept.

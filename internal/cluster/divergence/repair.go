@@ -72,9 +72,10 @@ func (c *Checker) replace(ctx context.Context, g *group, source int32) error {
 
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	err = g.ReplaceState(index, state)
-	for pause := catchUpPause; errors.Is(err, raftnode.ErrBehind) && watch.Pause(ctx, pause); pause *= 2 {
-		err = g.ReplaceState(index, state)
+	for range watch.Retries(ctx, catchUpPause, catchUpTimeout) {
+		if err = g.ReplaceState(index, state); !errors.Is(err, raftnode.ErrBehind) {
+			break
+		}
 	}
 	if err != nil {
 		return fmt.Errorf("take the state of node %d: %w", source, err)

@@ -86,23 +86,21 @@ func (m *Manager) writeDeadLetters(k sharestate.Key, g *raftnode.Group) {
 
 func (w *letterWriter) run() {
 	most := lettersPerRound
-	pause := retryPause
 	for {
-		written, err := w.round(most)
-		if !w.continues(written, err) {
-			return
-		}
+		// Progress ends the inner loop, so the pauses after the next failure begin with the shortest.
+		for range watch.Retries(w.m.ctx, retryPause, maxRetryPause) {
+			written, err := w.round(most)
+			if !w.continues(written, err) {
+				return
+			}
+			if written > 0 {
+				most = lettersPerRound
+				break
+			}
 
-		if written > 0 {
-			most = lettersPerRound
-			pause = retryPause
-			continue
+			// A write that timed out may be committed. Retrying with one letter keeps the duplicates few.
+			most = 1
 		}
-
-		// A write that timed out may be committed. Retrying with one letter keeps the duplicates few.
-		most = 1
-		watch.Pause(w.m.ctx, pause)
-		pause = min(2*pause, maxRetryPause)
 	}
 }
 

@@ -36,19 +36,28 @@ func (e *Enforcer) leaseValid(l *validity) bool { return uint64(time.Since(e.mad
 // confirm keeps asking whether the catalog is current. Without authentication and authorization, once is enough.
 func (e *Enforcer) confirm(ctx context.Context) {
 	every := e.cfg.CurrentFor / confirmations
-	for pause, backoff := time.Duration(0), minBackoff; watch.Pause(ctx, pause); {
-		if pause = every; e.confirmed.Get() != nil && !e.checksClients() {
-			continue
-		}
-		asked := time.Now()
-		if err := e.cfg.Current(ctx); err != nil {
+	for range watch.Polls(ctx, every) {
+		for range watch.Retries(ctx, minBackoff, every) {
+			err := e.confirmOnce(ctx)
+			if err == nil {
+				break
+			}
 			e.log.Debug("the catalog may be missing changes to ACLs, quotas and users", "error", err)
-			pause, backoff = backoff, min(2*backoff, every)
-			continue
 		}
-		backoff = minBackoff
-		e.confirmed.Set(&confirmation{asked, e.revision()})
 	}
+}
+
+// confirmOnce records that the catalog is current, unless an earlier confirmation is enough.
+func (e *Enforcer) confirmOnce(ctx context.Context) error {
+	if e.confirmed.Get() != nil && !e.checksClients() {
+		return nil
+	}
+	asked := time.Now()
+	if err := e.cfg.Current(ctx); err != nil {
+		return err
+	}
+	e.confirmed.Set(&confirmation{asked, e.revision()})
+	return nil
 }
 
 func (e *Enforcer) checksClients() bool { return e.cfg.Authenticates || e.cfg.Authorizes() }

@@ -154,10 +154,13 @@ func isNew(folder string) bool {
 // poll reports whether a condition became true within limit. It polls because a broker does not announce changes to its files.
 func poll(ctx context.Context, limit time.Duration, done func() bool) bool {
 	deadline := time.Now().Add(limit)
-	for pause := time.Millisecond; !done(); pause = min(2*pause, 50*time.Millisecond) {
-		if time.Now().After(deadline) || !watch.Pause(ctx, pause) {
-			return false
+	for range watch.Retries(ctx, time.Millisecond, 50*time.Millisecond) {
+		if done() {
+			return true
+		}
+		if time.Now().After(deadline) {
+			break
 		}
 	}
-	return true
+	return false
 }

@@ -153,13 +153,15 @@ const (
 
 // retry calls try until it succeeds, and logs each error. It reports false if ctx ends first.
 func (k *Keeper) retry(ctx context.Context, try func() error, message string, args ...any) bool {
-	for backoff := minBackoff; ctx.Err() == nil; backoff = min(2*backoff, maxBackoff) {
+	for range watch.Retries(ctx, minBackoff, maxBackoff) {
+		if ctx.Err() != nil {
+			break
+		}
 		err := try()
 		if err == nil {
 			return true
 		}
 		k.log.With(args...).Debug(message, "error", err)
-		watch.Pause(ctx, backoff)
 	}
 	return false
 }
