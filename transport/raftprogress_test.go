@@ -127,7 +127,6 @@ func TestRaftRequestEndsWhenBytesStop(t *testing.T) {
 	}
 }
 
-// The sender is of an older release, which must get no report of progress.
 func TestStalledSnapshotReleasesRaft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := pair(t, inMemory())
@@ -150,8 +149,8 @@ func TestStalledSnapshotReleasesRaft(t *testing.T) {
 			t.Errorf("Raft got %v", err)
 		}
 		rpc.Respond(nil, err)
-		if got, err := io.ReadAll(c); len(got) > 0 || err != nil {
-			t.Errorf("the sender got %x, %v", got, err)
+		if got, err := io.ReadAll(c); !bytes.Equal(got, []byte{raftResponseProgress, 0, 0, 0, 0}) || err != nil {
+			t.Errorf("the sender got %x, %v, and should get one report of progress", got, err)
 		}
 	})
 }

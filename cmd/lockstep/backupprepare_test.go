@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -54,13 +53,6 @@ func TestPrepareNamesABrokerThatLacksRecords(t *testing.T) {
 	_, code, err := runCommand(cmd, "--admin", s.URL)
 	if code != 0 || !strings.Contains(said.String(), "node 2 has 3 incomplete replicas") || strings.Contains(said.String(), "node 1") {
 		t.Errorf("%s: exit %d, %v: %s", cmd.Name(), code, err, &said)
-	}
-}
-
-func TestLeaveNamesTheCommandsOfABackup(t *testing.T) {
-	named := regexp.MustCompile(`lockstep backup( \w+)?`).FindAllString(leaveCommand().Long, -1)
-	if strings.Join(named, ", ") != "lockstep backup now, lockstep backup prepare" {
-		t.Errorf("it names %q", named)
 	}
 }
 

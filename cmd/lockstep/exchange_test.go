@@ -160,7 +160,7 @@ func TestExchangeIsRefusedWhileOnlyThisBrokerHasSomething(t *testing.T) {
 
 func TestExchangeNeedsANodeWithABroker(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = w.Write([]byte(`{"node_id": 3, "nodes": [{"id": 3, "witness": true}]}`))
+		_, _ = w.Write([]byte(`{"node_id": 3, "findings": [], "nodes": [{"id": 3, "witness": true}]}`))
 	}))
 	defer s.Close()
 

@@ -84,15 +84,15 @@ func TestNamesOfGroupsStayText(t *testing.T) {
 }
 
 func TestTopicsPrefersACurrentNode(t *testing.T) {
-	older := serveResult(t, nil)
+	failing := serveResult(t, nil)
 	stale := serveResult(t, inventory.TopicList{Origin: inventory.Origin{Stale: true}, Topics: []inventory.Topic{{Name: "before"}}})
 	current := serveResult(t, inventory.TopicList{Topics: []inventory.Topic{{Name: "now"}}})
 
-	printsRows(t, older+","+stale+","+current, "topics", "now")
-	printsRows(t, stale+","+older, "topics", "before 0 ? ? ? ?/0 ?")
+	printsRows(t, failing+","+stale+","+current, "topics", "now")
+	printsRows(t, stale+","+failing, "topics", "before 0 ? ? ? ?/0 ?")
 
-	_, code, err := runCommand(topicsCommand(), "--admin", older)
-	if code != exitFailed || !strings.Contains(err.Error(), "1.1.0 or later") {
+	_, code, err := runCommand(topicsCommand(), "--admin", failing)
+	if code != exitFailed || !strings.Contains(err.Error(), "404") {
 		t.Errorf("exit %d: %v", code, err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"lockstep/internal/cluster/safety"
 	"lockstep/internal/cluster/status"
+	"lockstep/internal/sys/finding"
 )
 
 func TestSilentPeerIsMarkedAndStatusSucceeds(t *testing.T) {
@@ -34,7 +35,7 @@ func TestWaitPrefersCurrentReports(t *testing.T) {
 
 func TestOutsiderDoesNotJudgeTheCluster(t *testing.T) {
 	st := status.Cluster{NodeID: 2, Groups: []status.Group{{}}, Safety: safety.Report{Tolerates: -1},
-		Nodes: []status.Node{{ID: 1}, {ID: 2, Alive: true, Problem: "its data_dir is new"}, {ID: 3}}}
+		Nodes: []status.Node{{ID: 1}, {ID: 2, Alive: true, Problem: "its data_dir is new", ProblemKind: finding.WrongDataDir}, {ID: 3}}}
 
 	if got := tolerance(&st); got != "this node takes no part: ask another" {
 		t.Errorf("the headline has %q", got)

@@ -5,12 +5,12 @@ import (
 
 	"lockstep/internal/admin"
 	"lockstep/internal/cluster/safety"
+	"lockstep/internal/sys/finding"
 )
 
 func TestAWaitSaysWhy(t *testing.T) {
 	t.Parallel()
-	st := sampleStatus()
-	st.Healthy = false
+	st := withFindings(sampleStatus(), finding.New(finding.NoMajority, "the majority is lost: node 2 is missing nodes 1 and 3"))
 	st.Safety = safety.Report{Tolerates: -1}
 	st.Nodes[0].Alive = false
 	st.Nodes[2].Alive = false

@@ -26,19 +26,16 @@ func TestOrderAnswerHasWarnings(t *testing.T) {
 }
 
 func TestRefusalHasTheKindOfItsCause(t *testing.T) {
-	for want, refusals := range map[finding.Kind][]error{
-		finding.TwoClusters: {finding.Mark(finding.TwoClusters, errors.New("any words")),
-			errors.New("nothing was changed: there are two clusters with one cluster.id")}, // as an older node says it
-		"": {errors.New("no majority")},
+	for want, refusal := range map[finding.Kind]error{
+		finding.TwoClusters: finding.Mark(finding.TwoClusters, errors.New("any words")),
+		"":                  errors.New("no majority"),
 	} {
-		for _, refusal := range refusals {
-			s := httptest.NewServer(handleChange(func(context.Context, url.Values) ([]string, error) { return nil, refusal }))
-			_, _, err := NewClient(nil).Status(t.Context(), s.Listener.Addr().String())
-			s.Close()
+		s := httptest.NewServer(handleChange(func(context.Context, url.Values) ([]string, error) { return nil, refusal }))
+		_, _, err := NewClient(nil).Status(t.Context(), s.Listener.Addr().String())
+		s.Close()
 
-			if got, ok := errors.AsType[*ResponseError](err); !ok || got.Kind != want {
-				t.Errorf("%q arrives as %#v", refusal, err)
-			}
+		if got, ok := errors.AsType[*ResponseError](err); !ok || got.Kind != want {
+			t.Errorf("%q arrives as %#v", refusal, err)
 		}
 	}
 }

@@ -59,7 +59,6 @@ func copies(id, first, end int32) fault {
 func down(id int32) fault       { return func(c *Cluster) { delete(c.Announced, id) } }
 func brokerDown(id int32) fault { return func(c *Cluster) { c.Announced[id].Broker.Up = false } }
 func behind(id int32) fault     { return func(c *Cluster) { c.Announced[id].Groups[1].Missing.All = true } }
-func older(id int32) fault      { return func(c *Cluster) { c.Announced[id].Groups[1].Missing = nil } }
 func excused(id int32) fault    { return func(c *Cluster) { c.Nodes[id-1].Excused = true } }
 func placed(ids ...int32) fault { return func(c *Cluster) { c.Groups[1].Placed = ids } }
 
@@ -99,9 +98,6 @@ func TestCount(t *testing.T) {
 		"two copy":             {3, []fault{copies(2, 0, 2000), copies(3, 1000, 3000)}, 0, 3000, []int32{1}},
 		"each lacks another":   {3, []fault{copies(2, 0, 1), copies(3, 1, 2)}, 0, 2, []int32{1}},
 		"two are behind":       {3, []fault{behind(2), behind(3)}, 0, partitions, []int32{1}},
-		"older and complete":   {3, []fault{older(2), older(3)}, 1, 0, nil},
-		"older, copying":       {3, []fault{copies(3, 0, 2), older(3)}, 1, 2, nil},
-		"older, a capped list": {3, []fault{copies(3, 0, 40), older(3)}, 1, partitions, nil},
 		"another data_dir":     {3, []fault{func(c *Cluster) { c.Announced[3].Incarnation = "new" }}, 0, partitions, []int32{1, 2}},
 		"one is stopping":      {3, []fault{func(c *Cluster) { c.Announced[3].Stopping = true }}, 0, partitions, []int32{1, 2}},
 		"a learner copies":     {4, []fault{state(4, fsm.NodeJoining), copies(4, 0, 9)}, 1, 0, nil},

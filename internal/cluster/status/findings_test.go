@@ -112,22 +112,6 @@ func TestCauseTakesTheLevelOfItsSymptoms(t *testing.T) {
 	}
 }
 
-// The messages are worded as 1.1.0 words them.
-func TestStatusWithoutFindingsIsShownByItsMessages(t *testing.T) {
-	for want, problems := range map[string][]string{
-		"problem broker-down":  {"the broker of node 1 is down: connection refused", "node 1 has no complete replica of 4 partitions", "group 1 has no leader"},
-		"problem node-down":    {"node 2 has no complete replica of 4 partitions", "node 2 is unreachable"},
-		"problem lagging":      {"the broker of node 3 lags in Raft group 0", "the broker of node 3 lags in Raft group 1"},
-		"problem two-clusters": {"node 2 is unreachable", "node 3: there are two clusters with one cluster.id: that of node 3 has no topics"},
-	} {
-		s := threeWellNodes()
-		s.Problems = problems
-		if got := shownKinds(s); got != want {
-			t.Errorf("%q are shown as %q", problems, got)
-		}
-	}
-}
-
 func TestQuarantineAdvisesNoRebuildOnDoubtfulWords(t *testing.T) {
 	for name, c := range map[string]struct{ quarantine, rebuild string }{
 		"a key with a step":        {`outdated: key "k; next: run lockstep rebuild t"`, ""},

@@ -35,9 +35,9 @@ func TestDiskOfAStoppedBrokerIsUnknown(t *testing.T) {
 }
 
 func TestRejectedNodeIsNotToldToAdopt(t *testing.T) {
-	for problem, want := range map[string]int{"": 1, "run `lockstep members replace 2`": 0} {
+	for problem, want := range map[finding.Reason]int{{}: 1, {Kind: finding.WrongDataDir, Text: "its data_dir is new"}: 0} {
 		var s Cluster
-		s.addFormerTopics(&monitor.Announcement{Node: 2, Problem: problem, FormerTopics: []string{"orders"}})
+		s.addFormerTopics(&monitor.Announcement{Node: 2, Problem: problem.Text, ProblemKind: problem.Kind, FormerTopics: []string{"orders"}})
 		if len(s.Problems) != want {
 			t.Errorf("with %q: %q", problem, s.Problems)
 		}

@@ -22,8 +22,8 @@ func TestMoveIsRefusedWhileCommitsAreAtRisk(t *testing.T) {
 	}{
 		"an older Kafka":        {Migration{Broker: fakeMigratingBroker{active: busy.active}}, OK, "no commit", ""},
 		"no producers":          {Migration{Broker: fakeMigratingBroker{skipsMarkers: true}}, OK, "no commit", ""},
-		"the commands of 1.2.0": {Migration{Broker: busy, CheckCutOff: works}, Error, "ledger, outbox", "pass --cut-off"},
-		"the move.sh of 1.2.0":  {Migration{Broker: busy, CheckCutOff: works, InContainer: true}, Error, "ledger, outbox", "move.sh of this release"},
+		"without --cut-off":     {Migration{Broker: busy, CheckCutOff: works}, Error, "ledger, outbox", "pass --cut-off"},
+		"in a container":        {Migration{Broker: busy, CheckCutOff: works, InContainer: true}, Error, "ledger, outbox", "a Docker daemon that root can reach"},
 		"idle producers":        {Migration{Broker: idle, CheckCutOff: fails, WillCutOff: true}, Warning, "nightly", "stay stopped"},
 		"idle and cut off":      {Migration{Broker: idle, CheckCutOff: works, WillCutOff: true}, OK, "no commit", ""},
 		"with the cut-off":      {Migration{Broker: busy, CheckCutOff: works, WillCutOff: true}, OK, "ledger, outbox", ""},

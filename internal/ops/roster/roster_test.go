@@ -186,17 +186,17 @@ func TestRun(t *testing.T) {
 }
 
 func TestBarShowsTheCopy(t *testing.T) {
-	s := httptest.NewServer(&fakeNode{members: cluster("1 2:joining"),
-		others: []status.Node{{ID: 2, Membership: "joining", Recovery: &monitor.RecoveryReport{Copy: &monitor.CopyReport{Percent: 60, Seconds: 90, Throttled: true}}}}})
+	s := httptest.NewServer(&fakeNode{members: cluster("1 2 3:joining"),
+		others: []status.Node{{ID: 3, Membership: "joining", Recovery: &monitor.RecoveryReport{Copy: &monitor.CopyReport{Percent: 60, Seconds: 90, Throttled: true}}}}})
 	defer s.Close()
 	client := admin.NewClient(nil)
 	defer client.Close()
 	shown, said := -1, ""
-	cfg := Config{Goal: goal("1 2 3", ""), Addrs: []string{s.URL}, filled: copyProgress{}, Waiting: func(what string, percent int) { shown, said = percent, what }}
+	cfg := Config{Goal: goal("1 2 3 4", ""), Addrs: []string{s.URL}, filled: copyProgress{}, Waiting: func(what string, percent int) { shown, said = percent, what }}
 	if _, _, err := cfg.round(t.Context(), client); err != nil || shown != 30 {
 		t.Errorf("one of two new nodes has 60 %%, and the bar shows %d: %v", shown, err)
 	}
-	if !strings.HasPrefix(said, "about 90 s left, slowed for the clients, then node 3 copies too: ") {
+	if !strings.HasPrefix(said, "about 90 s left, slowed for the clients, then node 4 copies too: ") {
 		t.Errorf("it says %q", said)
 	}
 }

@@ -169,7 +169,7 @@ func (w *simWorld) begin(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		if w.plan.Witness != 0 {
-			if _, err := n.Submit(ctx, fsm.CatalogGroup, raiseToWitnessLevel()); err != nil {
+			if _, err := n.Submit(ctx, fsm.CatalogGroup, raiseToServingLevel()); err != nil {
 				return err
 			}
 		}

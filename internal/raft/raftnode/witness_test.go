@@ -15,8 +15,8 @@ import (
 	"lockstep/fsm"
 )
 
-func raiseToWitnessLevel() fsm.Command {
-	return fsm.Control(fsm.KindRaiseFeatureLevel, fsm.RaiseFeatureLevel{Level: fsm.WitnessLevel, Seed: 1})
+func raiseToServingLevel() fsm.Command {
+	return fsm.Control(fsm.KindRaiseFeatureLevel, fsm.RaiseFeatureLevel{Level: fsm.MinServingLevel, Seed: 1})
 }
 
 // hear tells a node what others would announce.
@@ -42,7 +42,7 @@ func newWitnessCluster(t *testing.T) *testCluster {
 func (c *testCluster) raiseLevel() {
 	c.t.Helper()
 	c.eventually("the level is raised", func() (bool, string) {
-		_, err := c.leader(fsm.CatalogGroup).Submit(c.ctx(), fsm.CatalogGroup, raiseToWitnessLevel())
+		_, err := c.leader(fsm.CatalogGroup).Submit(c.ctx(), fsm.CatalogGroup, raiseToServingLevel())
 		return err == nil, fmt.Sprint(err)
 	})
 }
@@ -84,7 +84,7 @@ func TestWitnessInEveryOrderOfFirstStarts(t *testing.T) {
 				c.waitState(lead, "the nodes with a broker register", func(s *fsm.Group) bool { return len(s.Catalog.Nodes) >= 2 })
 				for i := uint64(1); i <= lead.Log().Applied().Get(); i++ {
 					if entry, err := lead.Log().Entry(i); err != nil || strings.Contains(string(entry), "witness") {
-						t.Fatalf("an older build would stop at entry %d: %q, %v", i, entry, err)
+						t.Fatalf("entry %d names a witness too early: %q, %v", i, entry, err)
 					}
 				}
 				c.raiseLevel()
