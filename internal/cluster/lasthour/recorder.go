@@ -108,6 +108,12 @@ func (r *Recorder) poll(ctx context.Context) bool {
 	nodes := r.cfg.Serving()
 	read := watch.Gather(nodes, func(id int32) *counters { return r.countersOf(ctx, id) })
 
+	// A node that has just joined was not polled before. It is not unreachable, so the chart gets a gap instead of naming it.
+	joined := slices.ContainsFunc(nodes, func(id int32) bool {
+		_, polled := r.last[id]
+		return !polled
+	})
+
 	sample := between(nodes, r.last, read)
 	sample.From = r.lastAt
 	sample.To = now
@@ -115,7 +121,7 @@ func (r *Recorder) poll(ctx context.Context) bool {
 	r.lastAt = now
 
 	// Drop a sample that spans a pause of this process, because the average would hide what happened during the pause.
-	known := len(sample.Missing) < len(nodes) && sample.To-sample.From <= 2*Interval
+	known := !joined && len(sample.Missing) < len(nodes) && sample.To-sample.From <= 2*Interval
 	changes := r.node.LeaderChanges()
 
 	r.mu.Lock()
@@ -133,7 +139,7 @@ func (r *Recorder) poll(ctx context.Context) bool {
 	return known
 }
 
-// countersOf returns nil for a node that is down, slow or too old to know the call. The sample then names it as missing.
+// countersOf returns nil for a node that is down or slow. The sample then names it as missing.
 func (r *Recorder) countersOf(ctx context.Context, id int32) *counters {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

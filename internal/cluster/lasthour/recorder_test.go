@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,6 +22,8 @@ type testCluster struct {
 	t  *testing.T
 	mu sync.Mutex // also guards the nodes' changes
 	up map[int32]*testNode
+
+	forming atomic.Bool // each node knows only itself as a member
 }
 
 type testNode struct {
@@ -84,7 +87,13 @@ func (c *testCluster) start(id int32) *testNode {
 		seconds:  prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "lockstep_request_seconds", Buckets: []float64{.01, .1, 1}}, []string{"api"}),
 	}
 
-	n.Recorder = New(Config{Self: id, Serving: func() []int32 { return []int32{1, 2} }, Alive: func(int32) bool { return true }}, n)
+	serving := func() []int32 {
+		if c.forming.Load() {
+			return []int32{id}
+		}
+		return []int32{1, 2}
+	}
+	n.Recorder = New(Config{Self: id, Serving: serving, Alive: func(int32) bool { return true }}, n)
 	for _, metric := range []prometheus.Collector{n.requests, n.in, n.out, n.seconds} {
 		n.Measure(metric)
 	}
@@ -162,6 +171,24 @@ func TestSilentNodeIsMissing(t *testing.T) {
 
 		got := one.Hour().Samples
 		if len(got) != 2 || got[0].Produces != 10 || got[1].Produces != 1 || !slices.Equal(got[1].Missing, []int32{2}) {
+			t.Errorf("samples %+v", got)
+		}
+	})
+}
+
+func TestNodeThatHasJustJoinedIsNotMissing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &testCluster{t: t, up: make(map[int32]*testNode)}
+		c.forming.Store(true)
+		one := c.start(1)
+		c.start(2)
+		pass(2*Interval + time.Second)
+
+		c.forming.Store(false)
+		pass(3 * Interval)
+
+		got := one.Hour().Samples
+		if len(got) < 3 || slices.ContainsFunc(got, func(s Sample) bool { return s.Missing != nil }) {
 			t.Errorf("samples %+v", got)
 		}
 	})
