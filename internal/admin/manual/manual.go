@@ -69,12 +69,38 @@ func render(files fs.FS, name string) (Page, error) {
 
 	var out strings.Builder
 	err = markdown.Renderer().Render(&out, source, tree)
-	page := Page{Title: title, HTML: out.String()}
+	page := Page{Title: title, HTML: keepWordsWhole(out.String())}
 	if len(source) >= longPage && len(sections) > 1 {
 		contents := `<ul class="contents" aria-label="Contents">` + strings.Join(sections, "") + "</ul>"
 		page.HTML = strings.Replace(page.HTML, "</h1>", "</h1>"+contents, 1)
 	}
 	return page, err
+}
+
+var (
+	codeElement  = regexp.MustCompile(`(<pre>)?<code>[^<]*</code>`)
+	wordWithDash = regexp.MustCompile(`[^\s<>]*-[^\s<>]*`)
+)
+
+// phoneLine is how many characters of code fit on one line of a narrow screen.
+const phoneLine = 32
+
+// keepWordsWhole stops a browser from breaking inline code such as --unit after a dash. CSS alone can only forbid all breaks, also
+// those between the words of a long command.
+func keepWordsWhole(page string) string {
+	keep := func(word string) string {
+		if len(word) > phoneLine {
+			return word
+		}
+		return `<span class="nowrap">` + word + "</span>"
+	}
+
+	return codeElement.ReplaceAllStringFunc(page, func(code string) string {
+		if strings.HasPrefix(code, "<pre>") {
+			return code
+		}
+		return wordWithDash.ReplaceAllStringFunc(code, keep)
+	})
 }
 
 // find returns the nodes of one type, in the order of the text.

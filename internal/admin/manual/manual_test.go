@@ -13,7 +13,7 @@ import (
 
 var (
 	localLink = regexp.MustCompile(`<a href="([^":#]*)#?([^":]*)"`)
-	ownTag    = regexp.MustCompile(`<!--|</?(h\d|p|a|em|strong|code|pre|[ou]l|li|table|thead|tbody|t[rhd]|img|br|hr|blockquote)[ >]`)
+	ownTag    = regexp.MustCompile(`<!--|<span class="nowrap">|</span>|</?(h\d|p|a|em|strong|code|pre|[ou]l|li|table|thead|tbody|t[rhd]|img|br|hr|blockquote)[ >]`)
 	picture   = regexp.MustCompile(`<img src="([^,"]*)`)
 )
 
@@ -79,6 +79,17 @@ func TestRender(t *testing.T) {
 		if !strings.Contains(p.HTML, want) {
 			t.Errorf("no %s in %s", want, p.HTML)
 		}
+	}
+}
+
+func TestWordsWithDashesStayOnOneLine(t *testing.T) {
+	long := strings.Repeat("long-", 10)
+	files := fstest.MapFS{"a.md": {Data: []byte("# A\n`ls --unit <a-b> " + long + "` a-b\n```\nls -l\n```\n")}}
+
+	const want = `<code>ls <span class="nowrap">--unit</span> <span class="nowrap">&lt;a-b&gt;</span> `
+	p, err := render(files, "a.md")
+	if err != nil || !strings.Contains(p.HTML, want+long+"</code> a-b") || !strings.Contains(p.HTML, "<pre><code>ls -l\n") {
+		t.Errorf("%s, %v", p.HTML, err)
 	}
 }
 
