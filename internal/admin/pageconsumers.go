@@ -49,7 +49,7 @@ func offsetListing(members []inventory.Member) listing[inventory.GroupPartition]
 			}},
 			{"Offset", "num", func(p row) g.Node { return known(p.Offset, count) }},
 			{"End offset", "num", func(p row) g.Node { return known(p.EndOffset, count) }},
-			{"Lag", "num", func(p row) g.Node { return known(p.Lag, count) }},
+			{"Lag", "num", partitionLagCell},
 			{"Assigned to", "wide", func(p row) g.Node { return assigneeCell(p.Members, members) }},
 		},
 		weights: map[string]func(row) float64{"Lag": func(p row) float64 { return weight(p.Lag) }},
@@ -85,6 +85,14 @@ func lagCell(c inventory.Group) g.Node {
 		return span("soft", "no offsets")
 	}
 	return known(c.Lag, count)
+}
+
+// partitionLagCell shows an offset beyond the log end as no lag, which is how the group's sum counts it.
+func partitionLagCell(p inventory.GroupPartition) g.Node {
+	if p.Lag != nil && *p.Lag < 0 {
+		return g.Group{g.Text("0"), span("sub", "the offset is "+count(-*p.Lag)+" beyond the end")}
+	}
+	return known(p.Lag, count)
 }
 
 func consumerStateCell(c inventory.Group) g.Node {

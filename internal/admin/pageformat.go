@@ -3,10 +3,12 @@ package admin
 import (
 	"fmt"
 	"math"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	g "maragu.dev/gomponents"
 
@@ -57,17 +59,27 @@ func namedIDs[N int32 | uint32](noun string, ids []N) string {
 	return noun + " " + words.List(words.Each(ids), 7)
 }
 
-// shownName makes a name that a client chose readable. It is quoted if it has what a browser would hide or reorder.
+// shownName makes a name that a client chose readable. It is quoted only if it could otherwise be mistaken for another name.
 func shownName(name string) string {
 	if short := fmt.Sprintf("%.255s", name); short != name {
 		name = short + "…"
 	}
 
-	quoted := strconv.Quote(name)
-	if name == "" || quoted != `"`+name+`"` || strings.TrimSpace(name) != name {
-		return quoted
+	if name == "" || name[0] == '"' || strings.TrimSpace(name) != name || hasHiddenCharacters(name) {
+		return strconv.QuoteToGraphic(name)
 	}
 	return name
+}
+
+// Persian, Indic scripts and emoji are spelled with zero-width joiners and non-joiners. Between ASCII characters they show nothing.
+const joiners = "\u200c\u200d"
+
+var strayJoiner = regexp.MustCompile(`(^|[[:ascii:]])[` + joiners + `]+([[:ascii:]]|$)`)
+
+// hasHiddenCharacters reports whether a browser would hide, replace or reorder a part of a name.
+func hasHiddenCharacters(name string) bool {
+	hidden := func(r rune) bool { return !strconv.IsGraphic(r) && !strings.ContainsRune(joiners, r) }
+	return !utf8.ValidString(name) || strings.ContainsFunc(name, hidden) || strayJoiner.MatchString(name)
 }
 
 // count formats a number with narrow spaces between groups of three digits.

@@ -3,7 +3,9 @@ package admin
 import (
 	"context"
 	"fmt"
+	"html"
 	"net/http"
+	"net/url"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -112,6 +114,38 @@ func TestPageListsKeepNamesAsText(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestPageShowsNamesAsTheyAreAndFindsThem(t *testing.T) {
+	for name, shown := range map[string]string{
+		`DOMAIN\app`:       `DOMAIN\app`,
+		`the "new" one`:    `the "new" one`,
+		"سفارش\u200cها":    "سفارش\u200cها",
+		"注文\u3000処理":       "注文\u3000処理",
+		"bil\u200cling":    `"bil\u200cling"`,
+		"billing\u202e":    `"billing\u202e"`,
+		"billing ":         `"billing "`,
+		"two\nlines":       `"two\nlines"`,
+		`"two\nlines"`:     `"\"two\\nlines\""`,
+		"not UTF-8 \xff !": `"not UTF-8 \xff !"`,
+	} {
+		l := new(fixedLists)
+		l.group.Name = name
+
+		for _, filter := range []string{"", name, shown} {
+			body := renderedView(t, pageOfLists(l), "view=groups&q="+url.QueryEscape(filter))
+			if got := captured(`href="\?group=[^"]*">([^<]*)</a>`, body); len(got) != 1 || html.UnescapeString(got[0]) != shown {
+				t.Errorf("the filter %q shows the group %q as %q, want %q", filter, name, got, shown)
+			}
+		}
+	}
+}
+
+func TestPageExplainsAnOffsetBeyondTheLogEnd(t *testing.T) {
+	l := new(fixedLists)
+	l.group.Partitions = []inventory.GroupPartition{{Topic: "t", Offset: new(int64(500)), EndOffset: new(int64(100)), Lag: new(int64(-400))}}
+
+	wantText(t, renderedView(t, pageOfLists(l), "group=g"), "t/0 500 100 0 the offset is 400 beyond the end")
 }
 
 // hangingInventory has only an earlier snapshot.

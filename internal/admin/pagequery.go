@@ -56,7 +56,7 @@ func pageURL(key, value string) string { return pageQuery{}.with(key, value) }
 type listing[R any] struct {
 	card
 	columns []column[R]
-	// name, if set, is what the filter searches.
+	// name, if set, is what the filter searches, both as it is and as it is shown.
 	name func(R) string
 	// weights sort by a column, the heaviest row first. The rows come sorted by the first column.
 	weights map[string]func(R) float64
@@ -72,7 +72,8 @@ func (l listing[R]) show(q pageQuery, rows []R) g.Node {
 
 	if part := strings.ToLower(strings.TrimSpace(q.Get("q"))); part != "" && l.name != nil {
 		l.empty = "No name has this text."
-		rows = slices.DeleteFunc(slices.Clone(rows), func(r R) bool { return !strings.Contains(strings.ToLower(l.name(r)), part) })
+		has := func(name string) bool { return strings.Contains(strings.ToLower(name), part) }
+		rows = slices.DeleteFunc(slices.Clone(rows), func(r R) bool { return !has(l.name(r)) && !has(shownName(l.name(r))) })
 	}
 	if by := l.weights[q.Get("sort")]; by != nil {
 		rows = heaviestFirst(rows, by)
