@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+	"time"
 
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
@@ -12,23 +13,35 @@ import (
 // document is the page as HTML. Text and the values of attributes are escaped; only the
 // page's own style and script are raw.
 func (p *page) document() g.Node {
+	name := " · " + p.Status.ClusterID + " · Lockstep"
+	stale := staleNotice(p.Status.NodeID, "No response"+name, p.Now, p.otherPages())
+
 	return h.Doctype(h.HTML(h.Lang("en"),
-		documentHead(p.Verdict.Text+" · "+p.Status.ClusterID+" · Lockstep",
-			h.NoScript(h.Meta(g.Attr("http-equiv", "refresh"), h.Content("5")))),
-		pageBody(p.Status.NodeID, p.Version, p.top(), p.content(), link("status", "status (JSON)"))))
+		documentHead(p.Verdict.Text+name, h.NoScript(h.Meta(g.Attr("http-equiv", "refresh"), h.Content("5")))),
+		pageBody(p.Version, p.top(), g.Group{stale, p.content()}, link("status", "status (JSON)"))))
 }
 
 // pageBody is the frame of the status page. The script replaces top and content, and leaves the footer with its links as it is.
-func pageBody(node int32, version string, top, content g.Node, links ...g.Node) g.Node {
+func pageBody(version string, top, content g.Node, links ...g.Node) g.Node {
 	// data-build lets the script detect an upgraded node, and reload the whole page.
-	return h.Body(h.Data("node", nodeLabel(node)), h.Data("build", cspHash(version+pagePolicy)),
-		h.Div(h.ID("stale"), h.Class("stale"), h.Role("alert"), g.Attr("hidden")),
+	return h.Body(h.Data("build", cspHash(version+pagePolicy)),
 		h.Div(h.ID("live"), top, h.Main(h.Class("wrap"), content)),
 		h.Footer(h.Class("wrap"),
 			h.Span(g.Text("Read-only. Times are in UTC.")),
-			link(manualRoute, "manual"), g.Group(links), link("readyz", "readyz"), link("livez", "livez"), link("metrics", "metrics")),
+			g.Group(links), link("readyz", "readyz"), link("livez", "livez"), link("metrics", "metrics")),
 		h.Script(g.Raw(pageJS)))
 }
+
+// staleNotice is sent with every view, and is hidden until the node stops responding. It then takes the place of all other content,
+// so that no old verdict stays in sight. The script fills in the reason, and gives the tab its title.
+func staleNotice(node int32, title string, now time.Time, more ...g.Node) g.Node {
+	return h.Section(h.Class("card"), h.ID("stale"), h.Role("alert"), h.Data("title", title),
+		h.Div(h.Class("headline bad"), h.H2(g.Text("No response from "+nodeLabel(node))), h.P(g.Text("its last response was at "+timestamp(now)))),
+		h.P(h.Span(h.ID("reason")), g.Text(" This page keeps trying, and continues when the node responds.")),
+		g.Group(more))
+}
+
+func timestamp(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
 
 func documentHead(title string, more ...g.Node) g.Node {
 	return h.Head(
@@ -41,7 +54,7 @@ func documentHead(title string, more ...g.Node) g.Node {
 }
 
 func (p *page) top() g.Node {
-	seen := g.Textf("as node %d sees it · %s", p.Status.NodeID, p.Now.UTC().Format("2006-01-02 15:04:05 UTC"))
+	seen := g.Textf("as node %d sees it · %s", p.Status.NodeID, timestamp(p.Now))
 	return pageHeader(p.Query, p.Status.ClusterID, p.Verdict.html(), h.P(h.Class("seen soft small"), seen))
 }
 
@@ -55,7 +68,8 @@ func pageHeader(query pageQuery, title string, state ...g.Node) g.Node {
 		g.Group(state),
 		h.Button(h.ID("forget"), h.Type("button"), g.Text("Forget the token")),
 		h.Nav(h.Aria("label", "Views"),
-			tab(viewOverview, "Overview"), tab(viewTopics, "Topics"), tab(viewGroups, "Consumer groups"), tab(viewRaft, "Raft"))))
+			tab(viewOverview, "Overview"), tab(viewTopics, "Topics"), tab(viewGroups, "Consumer groups"), tab(viewRaft, "Raft"),
+			h.A(h.ID("tab-manual"), h.Href(manualRoute), g.Text("Manual")))))
 }
 
 func (p *page) content() g.Node {

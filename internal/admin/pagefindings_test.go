@@ -5,13 +5,12 @@ import (
 	"strings"
 	"testing"
 
-	"lockstep/internal/cluster/status"
 	"lockstep/internal/sys/finding"
 )
 
 func pageWith(t *testing.T, findings ...finding.Finding) string {
-	st := status.Cluster{NodeID: 1, Healthy: true, Findings: append([]finding.Finding{}, findings...)}
-	_, st.Warnings = finding.Messages(findings)
+	st := healthyStatus()
+	st.Findings = append(st.Findings, findings...)
 	return renderedView(t, newPage(st, pageNow), "")
 }
 
@@ -26,11 +25,6 @@ func TestPageShowsAFindingOnceWithItsLink(t *testing.T) {
 	}
 	if !strings.Contains(body, `<a href="docs/operating/exchange.md#the-way-back">docs/operating/exchange.md</a>`) {
 		t.Errorf("links: %q", captured(`href="([^"]*)"`, body))
-	}
-
-	const green = `class="headline good"`
-	if strings.Contains(body, green) || !strings.Contains(body, "; 1 warning") || !strings.Contains(pageWith(t), green) {
-		t.Error("the banner is green with a warning, or not without one")
 	}
 }
 

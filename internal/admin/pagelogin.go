@@ -2,6 +2,7 @@ package admin
 
 import (
 	"net/http"
+	"time"
 
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
@@ -16,8 +17,9 @@ func (s *Server) loginDocument(r *http.Request) g.Node {
 		g.If(s.cfg.Certificates, h.P(h.Class("soft"), g.Text("To log in with a certificate, import one into your browser that is "+
 			"signed by a CA in this node's admin.tls.ca_file, and load this page again."))),
 		g.If(!s.hasCredentials(), h.P(h.Class("soft"), g.Text(errNoToken.Error()))))
+	stale := staleNotice(s.cfg.Self, "No response · Lockstep", time.Now())
 
-	return h.Doctype(h.HTML(h.Lang("en"), documentHead("Lockstep"), pageBody(s.cfg.Self, s.cfg.Version, top, login)))
+	return h.Doctype(h.HTML(h.Lang("en"), documentHead("Lockstep"), pageBody(s.cfg.Version, top, g.Group{stale, login})))
 }
 
 func tokenForm(refused bool) g.Node {

@@ -29,9 +29,7 @@ type page struct {
 	Query   pageQuery
 	Version string
 	Now     time.Time
-
-	Verdict   chip
-	Tolerance string
+	Verdict chip
 
 	Copies      []pageCopy
 	Offline     []pageOffline
@@ -63,12 +61,12 @@ type pageOffline struct {
 }
 
 func newPage(st status.Cluster, now time.Time) *page {
-	p := &page{Status: st, Summary: st.Summary(), Version: st.AskedNode().Version, Now: now}
+	p := &page{Status: st, Summary: st.Summary(), Now: now}
+	p.Verdict = headline(p.Summary)
 	for i := range st.Nodes {
 		p.addCopies(&st.Nodes[i])
 	}
 	p.addOffline(&st, now)
-	p.judge()
 	return p
 }
 

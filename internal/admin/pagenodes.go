@@ -17,7 +17,14 @@ import (
 func (p *page) nodesCard() g.Node {
 	c := card{id: "nodes", title: "Nodes", caption: "Nodes and their brokers", empty: "None is known yet."}
 
-	return table(c, p.Status.Nodes, []column[status.Node]{
+	nodes := slices.Clone(p.Status.Nodes)
+	for i := range nodes {
+		if p.isSilent(nodes[i].ID) && !nodes[i].Witness {
+			nodes[i].Broker = status.Broker{State: "unknown"} // its last report may no longer be true
+		}
+	}
+
+	return table(c, nodes, []column[status.Node]{
 		{"Node", "", p.nodeCell},
 		{"State", "", p.stateCell},
 		{"Broker", "", brokerCell},
@@ -42,17 +49,38 @@ func (p *page) peersCard() g.Node {
 	})
 }
 
-// nodeCell links to a node's own page, which the reader needs when this node stops.
 func (p *page) nodeCell(n status.Node) g.Node {
 	name := g.Text(nodeLabel(n.ID))
-
-	// An address that several nodes have, as on loopback, leads to one of them only.
-	shared := slices.ContainsFunc(p.Status.Nodes, func(other status.Node) bool { return other.ID != n.ID && other.Admin == n.Admin })
-	if n.Admin != "" && !shared {
-		// RegisteredURL only yields HTTP and HTTPS, so an address cannot inject a javascript: link.
-		name = h.A(h.ID(fmt.Sprint("admin-", n.ID)), h.Href(RegisteredURL(n.Admin)+"/"), name)
+	if address := p.pageOf(&n); address != "" {
+		name = h.A(h.ID(fmt.Sprint("admin-", n.ID)), h.Href(address), name)
 	}
 	return g.Group{name, g.If(n.Rack != "", span("soft small", " rack "+n.Rack))}
+}
+
+// pageOf returns the URL of a node's own status page, or "" if it is not known.
+func (p *page) pageOf(n *status.Node) string {
+	// An address that several nodes have, as on loopback, leads to one of them only.
+	shared := slices.ContainsFunc(p.Status.Nodes, func(other status.Node) bool { return other.ID != n.ID && other.Admin == n.Admin })
+	if n.Admin == "" || shared {
+		return ""
+	}
+
+	// RegisteredURL only yields HTTP and HTTPS, so an address cannot inject a javascript: link.
+	return RegisteredURL(n.Admin) + "/"
+}
+
+// otherPages leads the reader to the other nodes when this one stops responding.
+func (p *page) otherPages() g.Node {
+	var others g.Group
+	for i := range p.Status.Nodes {
+		if n := &p.Status.Nodes[i]; n.ID != p.Status.NodeID {
+			name := nodeLabel(n.ID)
+			address := p.pageOf(n)
+			others = append(others, h.Li(g.If(address != "", link(address, name)), g.If(address == "", g.Text(name))))
+		}
+	}
+
+	return g.If(len(others) > 0, g.Group{h.P(g.Text("To see the state of the cluster, open the status page of another node:")), h.Ul(others)})
 }
 
 func (p *page) kafkaCell(n status.Node) g.Node {

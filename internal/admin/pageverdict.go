@@ -15,59 +15,82 @@ import (
 // catchingUp are the kinds that end by themselves.
 var catchingUp = []finding.Kind{finding.Copying, finding.CatchingUp, finding.NodeJoining, finding.ReplicaIncomplete}
 
-// judge sets the headline.
-func (p *page) judge() {
-	st := &p.Status
-	t := st.Tolerance()
-	up := fmt.Sprintf("%d of %d nodes are up", t.Up, len(st.Nodes))
-	leaderless := slices.ContainsFunc(st.Groups, func(group status.Group) bool { return group.Leader == 0 })
-
-	onlyRefills := !slices.ContainsFunc(p.Summary.Findings, func(f finding.Finding) bool {
-		return f.Level != finding.Warning && !slices.Contains(catchingUp, f.Kind)
-	})
-
-	p.Tolerance = fmt.Sprintf("%s; the cluster survives the loss of %d more", up, t.Spare)
-	if t.Spare <= 0 {
-		p.Tolerance = up + "; one more failure can stop writes"
+// headline is the verdict in the overview, the header and the browser's tab. It repeats the worst part of the summary and reads
+// nothing else, so it cannot contradict the answers below it.
+func headline(s status.Summary) chip {
+	switch {
+	case s.Clients.IsNotServed():
+		return bad("Clients are not served")
+	case s.Clients.IsUnknown() && s.Clients.Level == status.LevelBad:
+		return bad("This node takes no part")
+	case s.Records.Level == status.LevelBad:
+		return bad("Records at risk")
+	case s.Clients.Level == status.LevelBad:
+		return bad("Clients are partly served")
+	case s.Records.Level != status.LevelGood && !s.Records.IsUnknown():
+		return warn("Records at risk")
+	case s.Records.IsUnknown() || s.Clients.IsUnknown():
+		return warn("State unknown")
+	case isHealthy(s):
+		return good("Healthy")
+	case onlyCatchesUp(s.Findings):
+		return warn("Catching up")
 	}
-	if silent := st.StalePeers(); silent != nil {
-		p.Tolerance += ", by old reports of " + status.NodeList(silent)
-	}
+	return warn("Needs attention")
+}
+
+// isHealthy is false with a warning too, because its next step may be that no node must stop.
+func isHealthy(s status.Summary) bool {
+	return s.Records.Level == status.LevelGood && s.Clients.Level == status.LevelGood && len(s.Findings) == 0
+}
+
+// onlyCatchesUp reports whether a node catches up, and all other findings are warnings.
+func onlyCatchesUp(findings []finding.Finding) bool {
+	endsByItself := func(f finding.Finding) bool { return slices.Contains(catchingUp, f.Kind) }
+	needsAction := func(f finding.Finding) bool { return f.Level != finding.Warning && !endsByItself(f) }
+	return slices.ContainsFunc(findings, endsByItself) && !slices.ContainsFunc(findings, needsAction)
+}
+
+// headlineNote stands beside the headline. It speaks of a further failure only while clients are served, and promises that the
+// cluster survives one only while nothing is wrong.
+func (p *page) headlineNote() string {
+	clients := p.Summary.Clients
+	spare := p.Status.Tolerance().Spare
+	up := fmt.Sprintf("%d of %d nodes are up", p.nodesUp(), len(p.Status.Nodes))
 
 	switch {
-	case st.Healthy && len(p.Copies) == 0 && len(p.Summary.Findings) == 0:
-		p.Verdict = good("Healthy")
-	case st.Healthy && len(p.Copies) == 0:
-		p.Verdict = warn("Healthy")
-		p.Tolerance += "; " + plural(len(p.Summary.Findings), "warning")
-	case t.Spare < 0 && st.AskedIsOutside():
-		p.Verdict = bad("This node takes no part")
-		p.Tolerance = "open the page of another node"
-	case t.Spare < 0 && t.AnyMajority:
-		p.Verdict = bad("Not everything can be used")
-		p.Tolerance = fmt.Sprintf("%s as node %d sees it: no majority in some Raft groups", up, st.NodeID)
-	case t.Spare < 0:
-		p.Verdict = bad("No majority")
-		p.Tolerance = fmt.Sprintf("%s as node %d sees it: nothing can be written here", up, st.NodeID)
-	case leaderless || p.Summary.Clients.Level == status.LevelBad:
-		p.Verdict = bad("Not everything can be used")
-	case p.Summary.Records.Level == status.LevelBad:
-		p.Verdict = bad("Records at risk")
-	case len(st.OneCopy) > 0:
-		p.Verdict = warn("One copy")
-	case len(p.Copies) > 0 && onlyRefills:
-		p.Verdict = warn("Catching up")
-	default:
-		p.Verdict = warn("Needs attention")
+	case clients.IsNotServed():
+		return fmt.Sprintf("nothing can be written, as node %d sees it", p.Status.NodeID)
+	case clients.IsUnknown() && clients.Level == status.LevelBad:
+		return "it cannot tell the state of the cluster"
+	case clients.IsUnknown() || clients.Level == status.LevelBad:
+		return up
+	case spare == 0:
+		return up + "; one more failure can stop writes"
+	case isHealthy(p.Summary):
+		return fmt.Sprintf("%s; the cluster survives the loss of %d more", up, spare)
 	}
+	return up
 }
+
+// nodesUp leaves out the nodes that the table of nodes calls silent.
+func (p *page) nodesUp() (up int) {
+	for i := range p.Status.Nodes {
+		if n := &p.Status.Nodes[i]; n.Alive && n.Problem == "" && !p.isSilent(n.ID) {
+			up++
+		}
+	}
+	return up
+}
+
+func (p *page) isSilent(node int32) bool { return slices.Contains(p.Status.StalePeers(), node) }
 
 // verdictBox has the answers of lockstep status.
 func (p *page) verdictBox() g.Node {
 	findings, more := atMost(p.Summary.Findings, maxPageProblems)
 
 	return h.Section(h.Class("card"), h.ID("verdict"),
-		h.Div(h.Class("headline "+p.Verdict.Tone), h.Role("status"), h.H2(g.Text(p.Verdict.Text)), h.P(g.Text(p.Tolerance))),
+		h.Div(h.Class("headline "+p.Verdict.Tone), h.Role("status"), h.H2(g.Text(p.Verdict.Text)), h.P(g.Text(p.headlineNote()))),
 		h.Dl(h.Class("answers"),
 			answerRow("Records", p.Summary.Records),
 			answerRow("Clients", p.Summary.Clients),
@@ -89,7 +112,7 @@ func answerRow(name string, a status.Answer) g.Node {
 
 func (p *page) clusterTiles() g.Node {
 	st := &p.Status
-	up := st.Tolerance().Up
+	up := p.nodesUp()
 	nodes := tile{"Nodes up", g.Text(count(up)), "of " + count(len(st.Nodes)), toneIf(up < len(st.Nodes), "warn")}
 
 	counted := st.Counted()

@@ -43,7 +43,7 @@ func (s *Server) page(w http.ResponseWriter, r *http.Request) {
 	lists := s.listsFor(r, query.view()) // first, because it may wait
 
 	p := newPage(s.cluster.Status(), time.Now())
-	p.Version = s.cfg.Version // as in the login document, also before the node has reported its status
+	p.Version = s.cfg.Version // the status has none while the node starts, and a change reloads the page
 	p.Query = query
 	p.Lists = lists
 	p.Hour = s.cluster.LastHour.Hour()

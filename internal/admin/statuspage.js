@@ -3,22 +3,14 @@
 // escaped; nothing here builds markup from data.
 (() => {
   const every = 2000, patience = 5000;
-  const banner = document.getElementById("stale");
-  let responded = Date.now(), title = document.title, why = "", timer = 0, busy = false;
+  let timer = 0, busy = false;
 
-  const span = (ms) => {
-    const s = Math.max(0, Math.round(ms / 1000));
-    if (s < 120) return s + " s";
-    return s < 7200 ? Math.round(s / 60) + " min" : Math.round(s / 3600) + " h";
-  };
-
-  const tell = () => {
-    document.body.classList.toggle("is-stale", why !== "");
-    banner.hidden = why === "";
-    const text = why && why + " What you see is " + span(Date.now() - responded) + " old.";
-    if (banner.textContent !== text) banner.textContent = text;
-    const shown = why ? "No response · " + title : title;
-    if (document.title !== shown) document.title = shown;
+  // The style hides everything that the node has said, and shows the notice instead.
+  const showStale = (reason) => {
+    const field = document.getElementById("reason");
+    if (field.textContent !== reason) field.textContent = reason; // a screen reader announces every change
+    document.title = document.getElementById("stale").dataset.title;
+    document.body.classList.add("is-stale");
   };
 
   // Changes only what differs, so that focus, selection, scrolling and typed text stay.
@@ -76,7 +68,6 @@
     clearTimeout(timer);
     const stop = new AbortController();
     const limit = setTimeout(() => stop.abort(), patience);
-    const name = document.body.dataset.node;
     const sent = token;
     try {
       const resp = await fetch(location.href, { cache: "no-store", headers: headers(), signal: stop.signal });
@@ -86,18 +77,16 @@
       // After an upgrade of the node, its page needs its own style and script.
       if (fresh.body.dataset.build !== document.body.dataset.build) return location.reload();
       update(document.getElementById("live"), fresh.getElementById("live"));
-      title = fresh.title;
-      responded = Date.now();
-      why = "";
+      document.title = fresh.title;
+      document.body.classList.remove("is-stale");
     } catch (err) {
-      why = err.message.startsWith("HTTP ")
-        ? name + " responds with an error (" + err.message + ")."
-        : name + " does not respond: its process or the network may be down. Try another node.";
+      showStale(err.message.startsWith("HTTP ")
+        ? "The node, or a proxy in front of it, reports an error (" + err.message + ")."
+        : "The node's process, its machine or the network may be down.");
     } finally {
       clearTimeout(limit);
       busy = false;
     }
-    tell();
     if (sent !== token) return ask();
 
     // The browser looked for the link's target while the page was still empty.
@@ -122,7 +111,6 @@
   // The Back button may bring back a view from before the token was forgotten.
   addEventListener("pageshow", (event) => { if (event.persisted) location.reload(); });
 
-  setInterval(() => { if (why) tell(); }, 1000);
   document.addEventListener("visibilitychange", () => { if (!document.hidden) ask(); });
 
   document.body.classList.add("has-script");

@@ -87,7 +87,7 @@ func visible(body string) string {
 func TestStatusPageShowsEachState(t *testing.T) {
 	text := visible(rendered(t, offlineStatus()))
 	for _, want := range []string{
-		"prod", "as node 1 sees it", "No majority", "Cause node 3 is down for 58 s", // the verdict
+		"prod", "as node 1 sees it", "Clients are not served", "Cause node 3 is down for 58 s", // the verdict
 		"● up ● up", "▲ stopping", "✕ down for 58 s", "▲ down for 2 s", // nodes
 		"rack east", "kafka-1:9092 v1 ✕ 2.0 GiB", " 01234567 ", "✕ down connection refused", // addresses, brokers
 		"3.0 GiB 5.0 MiB of 4.0 GiB retained",                                                                                               // disk
@@ -137,53 +137,13 @@ func wantText(t *testing.T, body string, wants ...string) {
 	}
 }
 
-func TestStatusPageVerdicts(t *testing.T) {
-	well := func() status.Cluster {
-		st := status.Cluster{ClusterID: "c", NodeID: 1, Healthy: true, Groups: []status.Group{{Leader: 1}}}
-		for id := range int32(3) {
-			st.Nodes = append(st.Nodes, status.Node{ID: id + 1, Alive: true, State: status.NodeUp, Broker: status.Broker{State: "up"}})
-		}
-		return st
-	}
-	for _, tt := range []struct {
-		name string
-		turn func(*status.Cluster)
-		want string
-	}{
-		{"well", func(*status.Cluster) {}, "Healthy 3 of 3 nodes are up; the cluster survives the loss of 1 more"},
-		{"copying", func(s *status.Cluster) {
-			s.Nodes[1].Recovery = &monitor.RecoveryReport{Copy: &monitor.CopyReport{Partitions: 1}}
-			s.Groups[0].Members = []status.Replica{{Node: 2, Offline: []apply.PartitionStatus{{Topic: "t", State: string(apply.StateCopying)}}}}
-		}, "Catching up 3 of 3 nodes are up; the cluster survives the loss of 1 more"},
-		{"no complete replica", func(s *status.Cluster) {
-			s.Safety = &safety.Report{AnyMajority: true, Current: true, Total: 9, UnderReplicated: 7}
-			s.Healthy = false
-		}, "✕ Records at risk"},
-		{"one down", func(s *status.Cluster) { s.Nodes[2].Alive, s.Healthy = false, false }, "Needs attention 2 of 3 nodes are up; one more failure can stop writes"},
-		{"one not let in", func(s *status.Cluster) { s.Nodes[2].Problem, s.Healthy = "stranger", false }, "Needs attention 2 of 3"},
-		{"no leader", func(s *status.Cluster) { s.Groups[0].Leader, s.Healthy = 0, false }, "Not everything can be used"},
-		{"partitions", func(s *status.Cluster) {
-			s.NotReady = 2
-			s.Problems = []string{"2 partitions have no leader that can serve them"}
-			s.Healthy = false
-		}, "Not everything can be used"},
-		{"placed on two", func(s *status.Cluster) { s.Groups[0].Placed = []int32{1, 2} }, "one more failure can stop writes"},
-		{"one group lost", func(s *status.Cluster) {
-			s.Groups = append(s.Groups, status.Group{Group: 1, Placed: []int32{3}})
-			s.Nodes[2].Alive, s.Healthy = false, false
-		}, "Not everything can be used 2 of 3 nodes are up as node 1 sees it: no majority in some Raft groups"},
-		{"two down", func(s *status.Cluster) { s.Nodes[1].Alive, s.Nodes[2].Alive, s.Healthy = false, false, false },
-			"No majority 1 of 3 nodes are up as node 1 sees it: nothing can be written"},
-	} {
-		st := well()
-		tt.turn(&st)
-		text := visible(rendered(t, st))
-		if !strings.Contains(text, tt.want) {
-			t.Errorf("%s: the page does not say %q:\n%s", tt.name, tt.want, text)
-		}
-		if strings.Contains(text, "in need of repair") {
-			t.Errorf("%s: a copy under way is told of twice:\n%s", tt.name, text)
-		}
+func TestStatusPageListsACopyOnce(t *testing.T) {
+	st := healthyStatus()
+	st.Nodes[1].Recovery = &monitor.RecoveryReport{Copy: &monitor.CopyReport{Partitions: 1}}
+	st.Groups[0].Members = []status.Replica{{Node: 2, Offline: []apply.PartitionStatus{{Topic: "t", State: string(apply.StateCopying)}}}}
+
+	if text := visible(rendered(t, st)); !strings.Contains(text, "1 partition to go") || strings.Contains(text, "in need of repair") {
+		t.Errorf("the copy is not listed exactly once:\n%s", text)
 	}
 }
 

@@ -35,6 +35,12 @@ type Answer struct {
 
 func (a Answer) String() string { return a.Verdict + ": " + a.Detail }
 
+// IsUnknown reports whether the asked node cannot answer the question.
+func (a Answer) IsUnknown() bool { return a.Verdict == unknown }
+
+// IsNotServed reports whether the answer for clients is that none of them is served.
+func (a Answer) IsNotServed() bool { return a.Verdict == notServed }
+
 // Summary answers an operator's first questions: are the records safe, are clients served, what is wrong, and what to do next.
 //
 // Scripts search the output of lockstep status for the words of its headline and tables, such as healthy, alive, unreachable and
