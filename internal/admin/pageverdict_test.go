@@ -22,13 +22,11 @@ func healthyStatus() status.Cluster {
 
 func addProblem(st *status.Cluster, kind finding.Kind) {
 	st.Healthy = false
-	st.Findings = append(st.Findings, finding.New(kind, "something is wrong"))
+	st.Findings = append(st.Findings, finding.Finding{Kind: kind, Level: finding.Problem})
 }
 
 func addWarning(st *status.Cluster, kind finding.Kind) {
-	f := finding.New(kind, "something is unusual")
-	f.Level = finding.Warning
-	st.Findings = append(st.Findings, f)
+	st.Findings = append(st.Findings, finding.Finding{Kind: kind, Level: finding.Warning})
 }
 
 // stopBrokers stops the brokers of the last n nodes.
