@@ -60,15 +60,22 @@ func pageCluster(t *testing.T, o harness.ClusterOpts) (*harness.Cluster, *status
 	t.Helper()
 	o.Embedded = true
 	o.Groups = 3
-	o.Dir = filepath.Join(harness.RunDir(t), "orders-prod")
-	if err := os.Mkdir(o.Dir, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	o.Dir = pageDir(t)
 
 	b := startBrowser(t, o.Dir)
-	b.screen(1200, false)
+	b.screen(desktopWidth, false)
 	c := harness.NewClusterWith(t, o)
 	return c, &statusPage{browser: b, from: c.Node(1)}
+}
+
+// pageDir makes the directory of a cluster, which gets its name from it.
+func pageDir(t *testing.T) string {
+	t.Helper()
+	dir := filepath.Join(harness.RunDir(t), "orders-prod")
+	if err := os.Mkdir(dir, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	return dir
 }
 
 func (w *statusPage) healthy(c *harness.Cluster) {
@@ -148,7 +155,7 @@ func (w *statusPage) noMajority(c *harness.Cluster) {
 	w.kill(c.Node(2))
 	w.kill(c.Node(3))
 
-	w.waitText("#verdict", "No majority 1 of 3 nodes are up", "lost-majority.md")
+	w.waitText("#verdict", "Clients are not served nothing can be written", "lost-majority.md")
 	w.waitText("#tiles", "Under-replicated 9 of 9 partitions", "Not ready 9 of 9 partitions")
 	w.waitText("#hour", "no figures from nodes 2, 3")
 	w.waitText("#latency", "p99 –")
@@ -156,9 +163,9 @@ func (w *statusPage) noMajority(c *harness.Cluster) {
 	w.agreesWithStatus()
 	w.look("status-no-majority")
 
-	w.screen(1200, true)
+	w.screen(desktopWidth, true)
 	w.shot("status-no-majority-dark")
-	w.screen(1200, false)
+	w.screen(desktopWidth, false)
 }
 
 // markupAsNames starts nodes 2 and 3 again.
@@ -311,25 +318,24 @@ func (w *statusPage) checkSemantics() {
 // narrow looks at the page as on a telephone: nothing is wider than it.
 func (w *statusPage) narrow(name string) {
 	w.t.Helper()
-	w.screen(390, true)
+	w.screen(phoneWidth, true)
 	var wide []string
 	w.run(`return [...document.querySelectorAll("body *")].filter((e) => e.getBoundingClientRect().right > 391 && !e.closest("caption, pre *, article table *")).map((e) => e.tagName + " " + e.className)`, &wide)
 	if len(wide) > 0 {
 		w.t.Errorf("wider than the screen: %v", wide)
 	}
 	w.shot(name)
-	w.screen(1200, false)
+	w.screen(desktopWidth, false)
 }
 
-// stale ends the node and wants the page to say so, with the time since the
-// last response going on, and to go on by itself when the node is back.
+// stale ends the node. The page must say so, and must continue by itself when the node is back.
 func (w *statusPage) stale(t *testing.T) {
 	t.Helper()
 	if banner := w.text("#stale"); banner != "" {
 		t.Errorf("the banner says %q while the node answers", banner)
 	}
 	w.kill(w.from)
-	w.waitMatch("#stale", `node 1 does not respond.* What you see is ([4-9]|\d\d+) s old\.`)
+	w.waitMatch("#stale", `^No response from node 1 its last response was at .* UTC .* may be down\..* node 2 node 3$`)
 	if title := w.title(); !strings.HasPrefix(title, "No response · ") {
 		t.Errorf("the title is %q while the node does not answer", title)
 	}

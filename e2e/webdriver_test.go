@@ -32,8 +32,14 @@ type browser struct {
 	client  http.Client
 }
 
-// startBrowser ends with the test.
-func startBrowser(t *testing.T, dir string) *browser {
+// The widths at which pages are looked at.
+const (
+	desktopWidth = 1280
+	phoneWidth   = 390
+)
+
+// startBrowser passes the flags on to Chromium, which ends with the test.
+func startBrowser(t *testing.T, dir string, flags ...string) *browser {
 	t.Helper()
 	for _, name := range []string{"chromium", "chromedriver"} {
 		if _, err := exec.LookPath(name); err != nil {
@@ -69,9 +75,9 @@ func startBrowser(t *testing.T, dir string) *browser {
 	var made struct {
 		ID string `json:"sessionId"`
 	}
-	options := map[string]any{"args": []string{"--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage",
+	options := map[string]any{"args": append([]string{"--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage",
 		"--disable-lcd-text", "--hide-scrollbars", "--no-first-run", "--disable-background-networking", "--window-size=1200,1000",
-		"--user-data-dir=" + filepath.Join(dir, "chromium")}}
+		"--user-data-dir=" + filepath.Join(dir, "chromium")}, flags...)}
 	b.must(http.MethodPost, "", map[string]any{"capabilities": map[string]any{"alwaysMatch": map[string]any{
 		"browserName": "chrome", "goog:chromeOptions": options,
 		"goog:loggingPrefs": map[string]string{"browser": "ALL", "performance": "ALL"}}}}, &made)
@@ -161,7 +167,7 @@ func (b *browser) run(script string, out any) {
 func (b *browser) text(selector string) string {
 	b.t.Helper()
 	var s string
-	b.run(`return document.querySelector(`+quoteJS(selector)+`)?.innerText ?? ""`, &s)
+	b.run(`const e = document.querySelector(`+quoteJS(selector)+`); return e?.checkVisibility() ? e.innerText : ""`, &s)
 	return strings.Join(strings.Fields(s), " ")
 }
 
