@@ -13,6 +13,9 @@
     document.body.classList.add("is-stale");
   };
 
+  // A row is known by its link, so that the focus follows a topic or a group when the order changes.
+  const keyOf = (node) => node.nodeName + " " + (node.nodeName === "TR" ? node.querySelector("th a")?.textContent : node.id);
+
   // Changes only what differs, so that focus, selection, scrolling and typed text stay.
   const update = (old, fresh) => {
     if (old.isEqualNode(fresh)) return;
@@ -29,16 +32,23 @@
     }
 
     const left = [...old.childNodes];
-    for (const child of fresh.childNodes) {
-      const at = left.findIndex((n) => n.nodeName === child.nodeName && n.id === child.id);
-      if (at < 0) {
-        old.insertBefore(document.importNode(child, true), left[0] ?? null);
-        continue;
-      }
-      for (const gone of left.splice(0, at)) gone.remove();
-      update(left.shift(), child);
-    }
+    const children = [...fresh.childNodes].map((child) => {
+      const key = keyOf(child);
+      const at = left.findIndex((n) => keyOf(n) === key);
+      if (at < 0) return document.importNode(child, true);
+      const [kept] = left.splice(at, 1);
+      update(kept, child);
+      return kept;
+    });
     for (const gone of left) gone.remove();
+
+    // An element loses the focus when it is moved, so the others move around the one that has it.
+    children.forEach((child, i) => {
+      while (old.childNodes[i] !== child) {
+        if (child.contains(document.activeElement)) old.append(old.childNodes[i]);
+        else old.insertBefore(child, old.childNodes[i] ?? null);
+      }
+    });
   };
 
   // The admin token stays in this tab, and is only ever sent as a header.
