@@ -107,14 +107,17 @@ func (p *page) addCopies(n *status.Node) {
 	}
 }
 
-// addOffline lists the offline replicas. Copies in progress have their own list, if the node reports them.
+// addOffline lists the offline replicas. Copies in progress have their own list, if the node reports them. Replicas that only wait for
+// a stopped broker are left out, because the table of nodes shows that broker.
 func (p *page) addOffline(st *status.Cluster, now time.Time) {
 	var all []pageOffline
 	copying := make(map[int32]bool)
 	for i := range p.Copies {
 		copying[p.Copies[i].Node] = true
 	}
+	brokerDown := make(map[int32]bool)
 	for i := range st.Nodes {
+		brokerDown[st.Nodes[i].ID] = st.Nodes[i].Broker.State == "down"
 		for _, r := range st.Nodes[i].Rebuilds {
 			state := warn("rebuild: " + status.StageWords(r))
 			if r.Stage == monitor.StageFrozen {
@@ -127,7 +130,7 @@ func (p *page) addOffline(st *status.Cluster, now time.Time) {
 		for _, m := range g.Members {
 			for i := range m.Offline {
 				t := &m.Offline[i]
-				if apply.State(t.State) == apply.StateCopying && copying[m.Node] {
+				if apply.State(t.State) == apply.StateCopying && copying[m.Node] || apply.State(t.State) == apply.StateConnecting && brokerDown[m.Node] {
 					continue
 				}
 				state := warn(t.State)

@@ -133,7 +133,7 @@ func brokerNote(b status.Broker) string {
 func diskCell(n status.Node) g.Node {
 	free := g.Text(n.DiskFree())
 	switch {
-	case n.Disk == nil:
+	case n.DiskFree() == "":
 		return g.Text(unknown)
 	case n.Disk.Low:
 		free = bad(n.DiskFree()).html()

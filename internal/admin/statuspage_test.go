@@ -147,6 +147,21 @@ func TestStatusPageListsACopyOnce(t *testing.T) {
 	}
 }
 
+func TestStatusPageDoesNotListEachReplicaOfAStoppedBroker(t *testing.T) {
+	st := healthyStatus()
+	st.Nodes[1].Disk = new(diskspace.Report)
+	st.Groups[0].Members = []status.Replica{{Node: 2, Offline: []apply.PartitionStatus{
+		{Topic: "waits", State: string(apply.StateConnecting)}, {Topic: "differs", State: string(apply.StateQuarantined)}}}}
+	wantText(t, rendered(t, st), "waits/0 node 2", "differs/0 node 2")
+
+	st.Nodes[1].Broker.State = "down"
+	body := rendered(t, st)
+	wantText(t, body, "differs/0 node 2", "✕ down – – – node 3")
+	if strings.Contains(body, "waits/0") {
+		t.Errorf("a replica that only waits for its broker needs repair:\n%s", visible(body))
+	}
+}
+
 // An address that several nodes have is no link: it leads to one of them only.
 func TestStatusPageLinks(t *testing.T) {
 	st := offlineStatus()
