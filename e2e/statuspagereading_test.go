@@ -40,7 +40,8 @@ func TestStatusPageKeepsTheFocusOnItsGroup(t *testing.T) {
 	}
 }
 
-// brokenNames returns the words of inline code that span two lines, although they would fit on one of a phone's.
+// brokenNames returns the words of inline code that span two lines. A name that is longer than a phone's line may break after a
+// dash, and outside a table anywhere.
 const brokenNames = `const broken = [];
 	for (const code of document.querySelectorAll("article :not(pre) > code")) {
 		const texts = document.createTreeWalker(code, NodeFilter.SHOW_TEXT);
@@ -76,4 +77,8 @@ func TestManualKeepsNamesWhole(t *testing.T) {
 			}
 		}
 	}
+
+	w.visit("docs/reference/metrics.md")
+	w.shot("manual-metrics")
+	w.narrow("manual-metrics-phone")
 }

@@ -36,7 +36,8 @@ func pageBody(version string, top, content g.Node, links ...g.Node) g.Node {
 // so that no old verdict stays in sight. The script fills in the reason, and gives the tab its title.
 func staleNotice(node int32, title string, now time.Time, more ...g.Node) g.Node {
 	return h.Section(h.Class("card"), h.ID("stale"), h.Role("alert"), h.Data("title", title),
-		h.Div(h.Class("headline bad"), h.H2(g.Text("No response from "+nodeLabel(node))), h.P(g.Text("its last response was at "+timestamp(now)))),
+		h.Div(h.Class("headline bad"), h.H2(g.Text("No response from "+nodeLabel(node))),
+			h.P(g.Text("its last response was at "), span("nowrap", timestamp(now)))),
 		h.P(h.Span(h.ID("reason")), g.Text(" This page keeps trying, and continues when the node responds.")),
 		g.Group(more))
 }
