@@ -43,9 +43,8 @@ func TestStatusPageTellsTheTruth(t *testing.T) {
 // watchedPage is a status page behind a reverse proxy. Its checks do not end the test, so one run reports all contradictions.
 type watchedPage struct {
 	*statusPage
-	cluster  *harness.Cluster
-	address  string // of the page at the proxy
-	reported map[string]bool
+	cluster *harness.Cluster
+	address string // of the page at the proxy
 }
 
 func newWatchedPage(t *testing.T) *watchedPage {
@@ -67,7 +66,7 @@ func newWatchedPage(t *testing.T) *watchedPage {
 	}})
 
 	address := startReverseProxy(t, c.Node(1), cert, transport)
-	return &watchedPage{statusPage: &statusPage{browser: b, from: c.Node(1)}, cluster: c, address: address, reported: make(map[string]bool)}
+	return &watchedPage{statusPage: &statusPage{browser: b, from: c.Node(1)}, cluster: c, address: address}
 }
 
 // startReverseProxy serves a node's admin port below a path, and returns the URL of the status page.
@@ -224,10 +223,11 @@ func (w *watchedPage) waitNoResponse(what string) {
 // waitFor reads the page more often than it refreshes, and reports each contradiction once.
 func (w *watchedPage) waitFor(what string, reached func(sight) bool) (seen sight) {
 	w.t.Helper()
+	reported := make(map[string]bool)
 	harness.WaitFor(w.t, what, harness.HealthyWithin, func(context.Context) error {
 		seen = w.read()
-		if wrong := seen.contradiction(); wrong != "" && !w.reported[wrong] {
-			w.reported[wrong] = true
+		if wrong := seen.contradiction(); wrong != "" && !reported[wrong] {
+			reported[wrong] = true
 			w.t.Errorf("%s: %q stands above %.300q", wrong, seen.Headline, seen.Answers)
 		}
 		if !reached(seen) {
