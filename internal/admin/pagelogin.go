@@ -25,7 +25,7 @@ func (s *Server) loginDocument(r *http.Request) g.Node {
 func tokenForm(refused bool) g.Node {
 	return g.Group{
 		h.P(h.Class("soft"), g.Text("This page needs the admin token, which is kept only in this browser tab. It is in this node's "+
-			"admin.token_file, usually /etc/lockstep/admin.token. "), link(manualRoute+"operating/monitoring.md#the-status-page", "How to get it")),
+			"admin.token_file, usually /etc/lockstep/admin.token. "), link(manualRoute+"operating/monitoring.md#log-in", "How to get it")),
 		// The field has no name, so that no browser can put it into a URL.
 		h.Form(h.ID("unlock"),
 			h.Input(h.ID("token"), h.Type("password"), h.AutoComplete("off"), h.Required(), h.MaxLength("4096"),
