@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"lockstep/fsm"
+	"lockstep/internal/cluster/safety"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/progress"
 )
@@ -83,7 +84,7 @@ func (s *Cluster) addCauses() {
 		s.addNodeCause(&s.Nodes[i])
 	}
 	if s.hasNoCompleteReplica() {
-		s.addCause(finding.New(finding.NoCompleteReplica, "no running broker is known to have all of %s", s.Safety.Partitions[0].Name()), isSymptom)
+		s.addCause(finding.New(finding.NoCompleteReplica, "no running broker is known to have all of %s", s.withoutCompleteReplica()), isSymptom)
 	}
 
 	// If the cluster has one broker and a witness, addSafety reports the single broker.
@@ -122,4 +123,21 @@ func (n *Node) diskHoldsUpCopy() bool {
 // hasNoCompleteReplica reports whether a partition is known to have no complete replica on a running broker.
 func (s *Cluster) hasNoCompleteReplica() bool {
 	return s.whyUncounted() == "" && len(s.Safety.Partitions) > 0 && len(s.Safety.Partitions[0].Complete) == 0
+}
+
+// withoutCompleteReplica names the partitions that have no complete replica. They come first in a list that may be cut short.
+func (s *Cluster) withoutCompleteReplica() string {
+	listed := s.Safety.Partitions
+	n := slices.IndexFunc(listed, func(p safety.UnderReplicated) bool { return len(p.Complete) > 0 })
+	if n < 0 {
+		n = len(listed)
+	}
+
+	switch {
+	case n == len(listed) && n < s.Safety.UnderReplicated:
+		return fmt.Sprintf("%d or more partitions, such as %s", n, listed[0].Name())
+	case n > 1:
+		return fmt.Sprintf("%d partitions, such as %s", n, listed[0].Name())
+	}
+	return listed[0].Name()
 }
