@@ -20,7 +20,8 @@ const (
 	SixthRelease   = "36b4554f260a7bff0c3ee7d60c0a9a7a1c6163a8"
 	SeventhRelease = "313c7fe165d6743400bafcb88d966e64fe1d27d1"
 	EighthRelease  = "46f36cafa35f30ed963eff7b609fafb7b24be64a"
-	// NinthRelease is the commit after 1.4.0. It differs from the release only as useApprovedRaft would change it.
+	// NinthRelease is the commit after 1.4.0. It differs from the release only in the versions of the Raft libraries;
+	// see useApprovedRaft.
 	NinthRelease = "501b906d2cfe0c98ca1b5d4b6b1a793f1617b2d6"
 
 	// NinthReleaseLevel is the newest feature level that 1.4.0 knows.
@@ -58,10 +59,9 @@ func sharedBinary(t *testing.T, variable, commit string) *Program {
 }
 
 // useApprovedRaft moves sources from hashicorp/raft 1.8.0, which is not approved for use, to 1.7.3. Elections, replication and the
-// stored formats are the same in both versions. The other three libraries must change with it.
+// stored formats are the same in both versions. go-metrics must change with it.
 const useApprovedRaft = `grep -q 'hashicorp/raft v1.8.0' go.mod || exit 0
-go mod edit -require=github.com/hashicorp/raft@v1.7.3 -require=github.com/hashicorp/go-metrics@v0.5.4 \
-	-require=github.com/hashicorp/raft-boltdb/v2@v2.3.1 -require=github.com/hashicorp/raft-wal@v0.4.2 &&
+go mod edit -require=github.com/hashicorp/raft@v1.7.3 -require=github.com/hashicorp/go-metrics@v0.5.4 &&
 grep -rl --include='*.go' '"github.com/hashicorp/go-metrics' . | xargs -r sed -i 's,"github.com/hashicorp/go-metrics,&/compat,'`
 
 // RewrittenBinary builds lockstep from a copy of the sources, which rewrite may change. Without a commit they are the work tree's.
