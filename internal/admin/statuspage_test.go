@@ -110,6 +110,7 @@ func TestStatusPageSaysWhatItsNodeCannotKnow(t *testing.T) {
 	wantText(t, rendered(t, st), "▲ silent for 1 s")
 
 	st.Nodes[0].Problem = "its data_dir is new"
+	st.Nodes[0].ProblemKind = finding.WrongDataDir
 	wantText(t, rendered(t, st), "This node takes no part", "not known to node 1")
 }
 
