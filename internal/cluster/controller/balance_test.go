@@ -85,11 +85,15 @@ type announcements map[int32]*monitor.Announcement
 func (a announcements) Announcements() map[int32]*monitor.Announcement { return a }
 func (a announcements) LastKnown(id int32) *monitor.Announcement       { return a[id] }
 func (a announcements) Known() map[int32]*monitor.Announcement         { return a }
-func (a announcements) Announce()                                      {}
-func (a announcements) AnnounceStop()                                  {}
-func (a announcements) GroupOf(uint64, int32) *raftnode.Group          { return nil }
-func (a announcements) Away(*raftnode.Group) bool                      { return false }
-func (a announcements) LastReplicas() []monitor.LastReplica            { return nil }
+func (announcements) Published() (*monitor.Published, <-chan struct{}) {
+	return new(monitor.Published), nil
+}
+
+func (a announcements) Announce()                             {}
+func (a announcements) AnnounceStop()                         {}
+func (a announcements) GroupOf(uint64, int32) *raftnode.Group { return nil }
+func (a announcements) Away(*raftnode.Group) bool             { return false }
+func (a announcements) LastReplicas() []monitor.LastReplica   { return nil }
 
 // A leader hands over to the node that the announcements show as the better one, and to no other.
 func TestTransferTarget(t *testing.T) {

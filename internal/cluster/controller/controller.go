@@ -55,6 +55,7 @@ type View interface {
 	Announcements() map[int32]*monitor.Announcement
 	Known() map[int32]*monitor.Announcement
 	LastKnown(id int32) *monitor.Announcement
+	Published() (*monitor.Published, <-chan struct{})
 	Announce()
 	AnnounceStop()
 	GroupOf(topic uint64, partition int32) *raftnode.Group

@@ -56,7 +56,12 @@ func (c *Controller) TransferTarget(g *raftnode.Group, l *raftnode.Leadership, h
 }
 
 func (c *Controller) RaiseFeatureLevel(ctx context.Context) {
-	c.raiseFeatureLevel(ctx, new(levelRaise))
+	c.raiseFeatureLevel(ctx, new(levelRaise), true)
+}
+
+// RaiseFeatureLevelAsFollower acts as if a majority had been able to serve for a long time.
+func (c *Controller) RaiseFeatureLevelAsFollower(ctx context.Context) {
+	c.raiseFeatureLevel(ctx, &levelRaise{majoritySince: time.Now().Add(-serveAfter)}, false)
 }
 
 func (c *Controller) NoteTruncation(b apply.Batch) { c.refusals.noteTruncation(b) }

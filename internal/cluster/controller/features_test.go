@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -140,6 +141,24 @@ func TestOldClusterIsServedWithoutAMemberThatIsDown(t *testing.T) {
 			r.LevelIs(r.Members[3], fsm.FeatureLevel)
 		})
 	}
+}
+
+// A leader of the previous release never raises the level without a member, so a follower must.
+func TestFollowerRaisesTheLevelWithoutAMember(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.StoppedAtLevel(t, fsm.MinServingLevel-1, nil)
+		r.Start(1, 2)
+		follower := r.Members[3-r.LeaderOf(fsm.CatalogGroup).ID]
+		r.Sees(follower, "a current catalog", func(s *monitor.Published) bool { return s.AwaitsLevel })
+		r.Until("both nodes are heard", func() bool { return len(follower.Cluster.Announcements()) == 2 })
+
+		follower.Cluster.RaiseFeatureLevelAsFollower(r.Ctx())
+		<-time.After(time.Second) // far less than the leader waits
+		if got := follower.Node.FeatureLevel(); got != fsm.MinServingLevel {
+			t.Errorf("the level is %d", got)
+		}
+	})
 }
 
 // A member of a cluster before 1.4.0 is lost during the full stop. Once it is being replaced, it holds no level back.

@@ -27,8 +27,11 @@ type levelRaise struct {
 	majoritySince time.Time // since when monitor.MajorityCanServe holds; zero if it does not
 }
 
-// raiseFeatureLevel raises the feature level to the highest that every member supports. Only the catalog's leader calls it.
-func (c *Controller) raiseFeatureLevel(ctx context.Context, w *levelRaise) {
+// raiseFeatureLevel raises the feature level to the highest that every member supports, if this node leads the catalog.
+//
+// Any node raises it to fsm.MinServingLevel without a member. A leader of the previous release would wait for that member, while
+// this node leads Raft groups and serves none of their partitions.
+func (c *Controller) raiseFeatureLevel(ctx context.Context, w *levelRaise, leads bool) {
 	now := c.node.FeatureLevel()
 	_, nodes := c.node.CatalogNodes()
 	announced := c.view.Announcements()
@@ -36,6 +39,9 @@ func (c *Controller) raiseFeatureLevel(ctx context.Context, w *levelRaise) {
 	early := max(now, level) < fsm.MinServingLevel && w.majorityIsStable(monitor.MajorityCanServe(c.node, announced))
 	if early {
 		level = fsm.MinServingLevel
+	}
+	if published, _ := c.view.Published(); !leads && (!early || !published.AwaitsLevel) {
+		return
 	}
 	if level <= now || level < fsm.MinServingLevel {
 		if now < fsm.FeatureLevel {

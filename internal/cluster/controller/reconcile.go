@@ -31,10 +31,8 @@ func (c *Controller) reconcileLoop(ctx context.Context) {
 		_, changed := g.CatalogChanged().Changed()
 		_, leadershipChanged := g.Leading.Changed()
 		leads := g.Leading.Get() != nil
-		if leads {
-			c.raiseFeatureLevel(ctx, &raise)
-		} else {
-			raise.majoritySince = time.Time{} // only the leader observes the majority
+		if leads || c.node.FeatureLevel() < fsm.MinServingLevel {
+			c.raiseFeatureLevel(ctx, &raise, leads)
 		}
 		if leads && c.node.FeatureLevel() >= fsm.MinServingLevel { // other proposals would wait for the level, and delay its rise
 			c.reconcileTopics(ctx)

@@ -77,7 +77,7 @@ type GroupReport struct {
 	Servers map[int32]bool `json:"servers,omitempty"`
 	// Offline are partitions that the node's broker cannot serve now, at most maxOffline.
 	Offline []apply.PartitionStatus `json:"troubled,omitempty"`
-	// Missing is nil if the node has no instance of the group; see MissingPartitions.
+	// Missing are the partitions that are incomplete on the node's broker. Read a peer's through MissingPartitions.
 	Missing *MissingReport `json:"missing,omitempty"`
 	// DueIndex is what the leader had applied fitness.MaxCompleteLag ago. It is 0 until a leader is heard.
 	DueIndex uint64 `json:"due_index,omitempty"`
