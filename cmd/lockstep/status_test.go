@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lockstep/fsm"
 	"lockstep/internal/cluster/diskspace"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/safety"
@@ -22,7 +23,8 @@ import (
 )
 
 func sampleStatus() status.Cluster {
-	return status.Cluster{ClusterID: "demo", NodeID: 2, Healthy: true, Topics: 4, Safety: safety.Report{Tolerates: 1, AnyMajority: true, Total: 9, Fewest: 3},
+	return status.Cluster{ClusterID: "demo", NodeID: 2, Healthy: true, Topics: 4, FeatureLevel: fsm.FeatureLevel,
+		Safety: safety.Report{Tolerates: 1, AnyMajority: true, Total: 9, Fewest: 3},
 		Nodes: []status.Node{
 			{ID: 1, Alive: true, Version: "1.1.0", Disk: &diskspace.Report{Room: 72 << 30}, Kafka: map[string]string{"PLAINTEXT": "a:9092"}, Raft: "a:7400", Incarnation: "0123456789abcdef", Broker: status.Broker{State: "up", Kind: "kafka"}},
 			{ID: 2, Alive: true, Kafka: map[string]string{"IN": "b:1", "EX": "b:2"}, Raft: "b:7400", Broker: status.Broker{State: "up"}},

@@ -6,8 +6,10 @@ import (
 	"io"
 	"time"
 
+	"lockstep/fsm"
 	"lockstep/internal/admin"
 	"lockstep/internal/cluster/status"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/progress"
 	"lockstep/internal/sys/watch"
 )
@@ -142,5 +144,14 @@ func (f *statusFlags) unfinished(st *status.Cluster) (percent int64, what string
 		}
 	}
 
-	return 0, st.FirstProblem(f.ignoreLimits)
+	if what = st.FirstProblem(f.ignoreLimits); what != "" {
+		return 0, what
+	}
+
+	// Nodes of an earlier release call such a cluster healthy, but a rolling upgrade to this release must not begin.
+	if st.FeatureLevel < fsm.MinServingLevel {
+		return 0, fmt.Sprintf("the cluster has feature level %d, and this release needs %d: see %s",
+			st.FeatureLevel, fsm.MinServingLevel, finding.Describe(finding.OldRelease).Page)
+	}
+	return 0, ""
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"lockstep/fsm"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/safety"
 	"lockstep/internal/cluster/status"
@@ -58,13 +59,16 @@ func TestStatusWait(t *testing.T) {
 
 func TestWaitThatRunsOutFails(t *testing.T) {
 	stopping := withFindings(healthyStatus(), finding.New(finding.NodeStopping, "node 3 is stopping"))
+	old := healthyStatus()
+	old.FeatureLevel = fsm.MinServingLevel - 1
 	restoring := healthyStatus()
 	restoring.Nodes[0].Restore = &monitor.RestoreReport{Topics: 1}
 
 	for want, st := range map[string]status.Cluster{
-		"node 3 is stopping": stopping,
-		"node 1 restores":    restoring,
-		"node 3 copies 42%":  sampleStatus(),
+		"node 3 is stopping":   stopping,
+		"has feature level 12": old,
+		"node 1 restores":      restoring,
+		"node 3 copies 42%":    sampleStatus(),
 	} {
 		out, code, err := runCommand(statusCommand(), "--admin", serveStatus(t, &st), "--wait", "20ms")
 		if code != exitFailed || !strings.Contains(err.Error(), want) || !strings.Contains(out, "3/3 nodes") {

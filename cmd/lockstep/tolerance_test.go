@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"lockstep/fsm"
 	"lockstep/internal/cluster/safety"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/sys/finding"
@@ -37,7 +38,8 @@ func TestStatusRefusesANodeWithoutFindings(t *testing.T) {
 
 // healthyStatus is the status of three nodes with nothing to report.
 func healthyStatus() status.Cluster {
-	st := status.Cluster{Healthy: true, Groups: []status.Group{{Leader: 1}}, Safety: safety.Report{Tolerates: 1, AnyMajority: true, Current: true}}
+	st := status.Cluster{Healthy: true, FeatureLevel: fsm.FeatureLevel, Groups: []status.Group{{Leader: 1}},
+		Safety: safety.Report{Tolerates: 1, AnyMajority: true, Current: true}}
 	for id := int32(1); id <= 3; id++ {
 		st.Nodes = append(st.Nodes, status.Node{ID: id, Alive: true, Broker: status.Broker{State: "up"}})
 		st.Groups[0].Members = append(st.Groups[0].Members, status.Replica{Node: id, Role: "follower"})
