@@ -52,7 +52,7 @@ x-node: &node
   logging: *logging
   stop_grace_period: 45s # to hand over leadership first
   # A node creates files in its broker's volume, to fill new replicas faster:
-  # docs/operating/segment-files.md. As a variable, because an older image ignores that.
+  # docs/operating/segment-files.md.
   environment:
     LOCKSTEP_RECOVERY_WRITE_SEGMENTS: ${LOCKSTEP_RECOVERY_WRITE_SEGMENTS:-true}
     # The node keeps those files writable for the broker, which cannot name them while it does not start.

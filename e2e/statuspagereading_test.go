@@ -4,11 +4,11 @@ package e2e
 
 import (
 	"io/fs"
+	"os"
 	"path"
 	"strings"
 	"testing"
 
-	"lockstep/docs"
 	"lockstep/e2e/harness"
 )
 
@@ -61,7 +61,7 @@ const brokenNames = `const broken = [];
 
 func TestManualKeepsNamesWhole(t *testing.T) {
 	_, w := pageCluster(t, harness.ClusterOpts{})
-	pages, err := fs.Glob(docs.Files, "reference/*.md")
+	pages, err := fs.Glob(os.DirFS("../docs"), "reference/*.md")
 	if err != nil || len(pages) == 0 {
 		t.Fatalf("the reference has the pages %q: %v", pages, err)
 	}

@@ -64,7 +64,6 @@ func TestDefaults(t *testing.T) {
 		equal(t, name+" after an upgrade", same[name], r[name].String())
 	}
 	equal(t, "before an upgrade", same.steps("pre-upgrade"), "healthy")
-	equal(t, "an upgrade may raise a limit", same["Job/kafka-pre-upgrade"].at("spec", "template", "spec", "containers", 0, "env", 2, "name"), "LOCKSTEP_IGNORE_LIMITS")
 	checkCertificate(t, render(t, after(t, r), `external: {enabled: true, host: "kafka-{id}.example", insecure: true}`), r, "kafka-3.example")
 }
 
@@ -147,7 +146,7 @@ func TestRole(t *testing.T) {
 		`backup: {to: "s3://acme/kafka", existingSecret: keys}` + "\nserviceAccount: "
 	const annotated = `{create: true, annotations: {eks.amazonaws.com/role-arn: "arn:aws:iam::1:role/a"}}`
 	for account, want := range map[string]string{
-		"{}": "null []", "null": "null []", "{name: mine}": "mine []", "{create: true, name: mine}": "mine [mine null]",
+		"{}": "null []", "{name: mine}": "mine []", "{create: true, name: mine}": "mine [mine null]",
 		annotated: `kafka [kafka {"eks.amazonaws.com/role-arn":"arn:aws:iam::1:role/a"}]`,
 	} {
 		r, made := render(t, chart, values+account), []object{}

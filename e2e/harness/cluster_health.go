@@ -89,7 +89,7 @@ func (c *Cluster) VerifyWithin(limit time.Duration) {
 	}
 	var v struct {
 		Identical bool `json:"identical"`
-		Passed    bool `json:"passed"` // older builds do not say it
+		Passed    bool `json:"passed"` // the earliest releases, which tests of stored data run, do not say it
 	}
 	if err := json.Unmarshal([]byte(out), &v); err != nil {
 		c.T.Fatalf("read output of lockstep verify: %v\n%s", err, LastBytes(out, 2000))

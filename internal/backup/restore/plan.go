@@ -104,7 +104,7 @@ var errEmpty = errors.New("there is nothing to restore: the restore point has no
 
 // empty reports whether the plan would change nothing.
 func (p *Plan) empty() bool {
-	if p.Rules == nil { // an older node does not list the rules that it restores
+	if p.Rules == nil { // an earlier release has stored the plan
 		return len(p.Topics)+p.ACLs+p.Quotas+p.Users == 0
 	}
 	return len(p.Topics)+len(p.Rules.Restored) == 0

@@ -143,7 +143,7 @@ func (b *Broker) sharesLogDir(e *EmptyBroker) bool {
 }
 
 // mountLogDir mounts the broker's volume in the node. The node's settings for it are passed as variables, so that they are added and
-// removed together with the mount, and so that an older node image ignores them.
+// removed together with the mount.
 func (s *service) mountLogDir(name string) {
 	s.Environment["LOCKSTEP_RECOVERY_WRITE_SEGMENTS"] = new("true")
 	s.Environment["LOCKSTEP_BROKER_LOG_DIRS"] = new(defaultDataDir) // a broker that is down cannot report its log directory

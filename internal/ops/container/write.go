@@ -35,7 +35,7 @@ const (
 	restartPolicy    = "unless-stopped"
 
 	configVariable = "LOCKSTEP_CONFIG"
-	// forwardVariable sets broker.forward_clients. It is not a key in lockstep.yaml, because an older node image rejects unknown keys.
+	// forwardVariable sets broker.forward_clients.
 	forwardVariable = "LOCKSTEP_BROKER_FORWARD_CLIENTS"
 )
 

@@ -11,7 +11,7 @@ import (
 )
 
 // The size of a compacted log cannot be estimated from its offsets, so a copy asks a peer's broker. The request is a copyRequest
-// with another version, which release 1.0.0 rejects. The response has 8 bytes for each partition of the topic.
+// with another version. The response has 8 bytes for each partition of the topic.
 const (
 	sizesVersion = 3
 

@@ -205,7 +205,7 @@ func matchingFirst(nodes []int32, matches func(int32) bool) []int32 {
 	return append(first, rest...)
 }
 
-// A node requests a peer's trustReport through the same RPC method as a copy. Releases up to 1.1.0 reject this message version.
+// A node requests a peer's trustReport through the same RPC method as a copy.
 //
 //	request   version 1 | topic id 8 | partition 4 | the asking node has found a difference 1
 //	response  weight 1 | disputed 1 | period 8

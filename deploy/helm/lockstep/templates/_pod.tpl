@@ -128,7 +128,7 @@ readinessProbe:
   timeoutSeconds: 5
   failureThreshold: 3
 env:
-  {{- /* A silent pod may have the cluster. A variable, because an older image refuses a key that it does not know. */}}
+  {{- /* A silent pod may have the cluster. */}}
   - {name: LOCKSTEP_RAFT_BOOTSTRAP_QUORUM, value: all}
   {{- if not (contains "node.rack " (include "lockstep.paths" (list "" .Values.config))) }}
   - name: LOCKSTEP_NODE_RACK

@@ -33,7 +33,7 @@ wait until afterwards, because helm --wait would first wait for pods that the cl
 {{- $after = list (dict "name" "exchange" "args" (concat (list "exchange" "finish") $first (list .Values.takeover.timeout))) }}
 {{- end }}
 {{- $rollback := list $remove $add }}
-{{- /* A rollback brings this revision's raft.join back. Without it, new pods of an older image could start a second cluster. */}}
+{{- /* A rollback brings this revision's raft.join back. Without it, new pods would try to start a cluster. */}}
 {{- if not $members.join }}{{ $rollback = list (dict "name" "remove" "args" (append $remove.args "--no-new")) }}{{ end }}
 {{- /* After the exchange, this revision would give node 1 a broker that lacks records, and might remove the others. */}}
 {{- if include "lockstep.hasOldBroker" . }}
@@ -45,8 +45,6 @@ wait until afterwards, because helm --wait would first wait for pods that the cl
 {{- range $steps }}
 {{- $container := merge (dict) . (include "lockstep.containerBasics" $ | fromYaml) }}
 {{- $_ := set $container "env" (list (dict "name" "LOCKSTEP_ADMIN_CA" "value" "/etc/lockstep/ca.crt") (dict "name" "LOCKSTEP_ADMIN_TOKEN_FILE" "value" "/etc/lockstep/admin.token")) }}
-{{- /* The upgrade may be the one that raises a limit. An older image waits for limits unless it is told not to. */}}
-{{- if eq .name "healthy" }}{{ $_ = set $container "env" (append $container.env (dict "name" "LOCKSTEP_IGNORE_LIMITS" "value" "true")) }}{{ end }}
 {{- $_ = set $container "volumeMounts" (list (dict "name" "access" "mountPath" "/etc/lockstep" "readOnly" true)) }}
 {{- $_ = set $container "resources" (include "lockstep.jobResources" (list $ "64Mi" "256Mi") | fromJson) }}
 {{- $containers = append $containers $container }}

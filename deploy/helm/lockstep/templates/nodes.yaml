@@ -49,7 +49,6 @@ spec:
             - {name: LOCKSTEP_CONFIG, value: "/etc/lockstep/node-$(LOCKSTEP_NODE_ID).yaml"}
           args: [serve, --config, "$(LOCKSTEP_CONFIG)"]
           {{- else }}
-            {{- /* A variable, because an older image ignores that, and refuses a key that it does not know. */}}
             {{- if $segments }}
             - {name: LOCKSTEP_RECOVERY_WRITE_SEGMENTS, value: "true"}
             {{- end }}

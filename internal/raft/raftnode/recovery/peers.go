@@ -93,7 +93,7 @@ func runningPeers(cfg transport.Config) (running, withMajority []int32, err erro
 func askPeers(cfg transport.Config) map[int32]response {
 	self := cfg.Self
 	peers := cfg.Peers
-	cfg.Self.Recovery = 0 // an older build would stop on seeing a higher number
+	cfg.Self.Recovery = 0 // a member rejects the calls of a node with a higher number
 	cfg.Peers = maps.Clone(peers)
 	cfg.Peers[ownAddress] = peers[self.NodeID]
 	t := transport.New(cfg, admitAll{})
