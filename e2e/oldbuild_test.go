@@ -26,7 +26,7 @@ const unknownCommand = "a command this build does not know: upgrade this node"
 func TestOldBuildStopsAtANewCommand(t *testing.T) {
 	old := harness.OlderBinary(t, harness.NinthRelease)
 	const topic, partitions, each, late = "mixed", 6, 50, 3
-	c := harness.NewCluster(t)
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Settings: func(*harness.Node) []string { return []string{"raft.bootstrap_quorum=majority"} }})
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	for _, n := range c.Nodes { // the brokers stay, and have no topic yet
