@@ -26,6 +26,11 @@ const (
 	notServed = "NOT SERVED"
 )
 
+const (
+	notAdopted    = "topics that are not adopted cannot be used"
+	noCoordinator = "consumer groups and transactions have no coordinator"
+)
+
 // Answer is a verdict of one or two words, with the facts behind it.
 type Answer struct {
 	Level   Level
@@ -40,6 +45,9 @@ func (a Answer) IsUnknown() bool { return a.Verdict == unknown }
 
 // IsNotServed reports whether the answer for clients is that none of them is served.
 func (a Answer) IsNotServed() bool { return a.Verdict == notServed }
+
+// AwaitsAdoption reports whether the answer for clients names topics that are not adopted. New topics may be usable meanwhile.
+func (a Answer) AwaitsAdoption() bool { return strings.Contains(a.Detail, notAdopted) }
 
 // Summary answers an operator's first questions: are the records safe, are clients served, what is wrong, and what to do next.
 //
@@ -170,6 +178,8 @@ func (s *Cluster) clients() Answer {
 	switch {
 	case offline && s.NotReady == total:
 		return Answer{LevelBad, notServed, online}
+	case s.NotReady == total && !s.hasCoordinator():
+		return Answer{LevelBad, notServed, "no partition is online, and " + noCoordinator}
 	case total == 0 && s.hidesTopics():
 		return Answer{LevelBad, notServed, strings.Join(obstacles, "; ")}
 	case offline || obstacles != nil:
@@ -212,10 +222,10 @@ func (s *Cluster) obstacles() (all []string) {
 		all = append(all, fmt.Sprintf("%d partitions are below min.insync.replicas, and refuse acks=all", s.UnderMinInSync))
 	}
 	if s.hidesTopics() {
-		all = append(all, "topics that are not adopted cannot be used")
+		all = append(all, notAdopted)
 	}
 	if !s.hasCoordinator() {
-		all = append(all, "consumer groups and transactions have no coordinator")
+		all = append(all, noCoordinator)
 	}
 	return all
 }

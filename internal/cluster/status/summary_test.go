@@ -235,6 +235,12 @@ func TestSummaryNamesTheCause(t *testing.T) {
 			s.Safety.Current = false
 			s.Add(finding.New(finding.ReplicaIncomplete, "node 1 has not caught up with Raft group 0"))
 		}, []string{"records: unknown", "clients: unknown"}},
+		"starting cluster": {func(s *status.Cluster) {
+			s.Safety.Total = 0
+			s.Groups[0].Leader = 0
+		}, []string{"clients: NOT SERVED: no partition is online, and .* no coordinator"}},
+		"no coordinator, but partitions are online": {func(s *status.Cluster) { s.Groups[0].Leader = 0 },
+			[]string{"clients: partly served: .* no coordinator; 4 of 4"}},
 		"unadopted topics": {func(s *status.Cluster) { s.Unadopted = 2 },
 			[]string{"records: not all safe", "clients: partly served"}},
 		"every data_dir is new": {func(s *status.Cluster) {
