@@ -59,6 +59,8 @@ func (p *page) headlineNote() string {
 	up := fmt.Sprintf("%d of %d nodes are up", p.nodesUp(), len(p.Status.Nodes))
 
 	switch {
+	case clients.IsNotServed() && clients.AwaitsAdoption():
+		return "existing topics cannot be used until they are adopted"
 	case clients.IsNotServed():
 		return fmt.Sprintf("nothing can be written, as node %d sees it", p.Status.NodeID)
 	case clients.IsUnknown() && clients.Level == status.LevelBad:
@@ -110,24 +112,43 @@ func answerRow(name string, a status.Answer) g.Node {
 	return g.Group{h.Dt(g.Text(name)), h.Dd(verdict.html(), g.Text(" "+a.Detail))}
 }
 
+// clusterTiles states no figure that the answers call unknown.
 func (p *page) clusterTiles() g.Node {
 	st := &p.Status
 	up := p.nodesUp()
-	nodes := tile{"Nodes up", g.Text(count(up)), "of " + count(len(st.Nodes)), toneIf(up < len(st.Nodes), "warn")}
-
-	counted := st.Safety
-	figure := func(name string, n int, relation, tone string) tile {
-		if st.Partitions() == 0 && !counted.Current {
-			return tile{name, g.Text(unknown), "not known here", ""}
-		}
-		return tile{name, g.Text(count(n)), relation + " " + plural(st.Partitions(), "partition"), toneIf(n > 0, tone)}
+	all := []tile{
+		{"Nodes up", g.Text(count(up)), "of " + count(len(st.Nodes)), toneIf(up < len(st.Nodes), "warn")},
+		p.partitionTile("Topics", st.Topics, "with", ""),
+		p.troubleTile("Under-replicated", st.Safety.UnderReplicated, "warn", p.Summary.Records),
+		p.troubleTile("Not ready", st.NotReady, toneIf(!st.Healthy, "bad"), p.Summary.Clients),
+		backupTile(st.Backup, up == len(st.Nodes)),
 	}
 
-	return tiles(nodes,
-		figure("Topics", st.Topics, "with", ""),
-		figure("Under-replicated", counted.UnderReplicated, "of", "warn"),
-		figure("Not ready", st.NotReady, "of", toneIf(!st.Healthy, "bad")),
-		backupTile(st.Backup, up == len(st.Nodes)))
+	// Members send no reports to a node that takes no part.
+	if st.AskedIsOutside() {
+		for i := range all {
+			all[i] = unknownTile(all[i].name)
+		}
+	}
+	return tiles(all...)
+}
+
+func unknownTile(name string) tile { return tile{name, g.Text(unknown), "not known here", ""} }
+
+func (p *page) partitionTile(name string, n int, relation, tone string) tile {
+	total := p.Status.Partitions()
+	if total == 0 && !p.Status.Safety.Current {
+		return unknownTile(name)
+	}
+	return tile{name, g.Text(count(n)), relation + " " + plural(total, "partition"), toneIf(n > 0, tone)}
+}
+
+// troubleTile counts the partitions in trouble. Beside an unknown answer the count may be too low, so a zero would be a false all-clear.
+func (p *page) troubleTile(name string, n int, tone string, answer status.Answer) tile {
+	if n == 0 && answer.IsUnknown() {
+		return unknownTile(name)
+	}
+	return p.partitionTile(name, n, "of", tone)
 }
 
 func backupTile(b *status.Backup, allUp bool) tile {

@@ -73,6 +73,17 @@ var headlineCases = []struct {
 		st.Safety = safety.Report{Tolerates: -1}
 		addProblem(st, finding.NoMajority)
 	}, "bad", "Clients are not served", "nothing can be written, as node 1 sees it"},
+	{"the cluster starts", func(st *status.Cluster) {
+		st.Safety.Total = 0
+		st.Groups[0].Leader = 0
+		st.Unadopted = 2
+		addProblem(st, finding.NoLeader)
+	}, "bad", "Clients are not served", "nothing can be written, as node 1 sees it"},
+	{"only new topics can be written", func(st *status.Cluster) {
+		st.Safety.Total = 0
+		st.Unadopted = 2
+		addWarning(st, finding.Unadopted)
+	}, "bad", "Clients are not served", "existing topics cannot be used until they are adopted"},
 	{"some partitions are offline", func(st *status.Cluster) {
 		st.NotReady = 2
 		st.Safety.Tolerates = 0
@@ -111,6 +122,28 @@ func TestSilentNodeIsNotCountedAsUp(t *testing.T) {
 	st := healthyStatus()
 	st.Nodes[1].Silent = time.Second
 	wantText(t, rendered(t, st), "Nodes up 2 of 3", "▲ silent for 1 s ○ unknown")
+}
+
+func TestTilesOfANodeThatTakesNoPartStateNothing(t *testing.T) {
+	st := healthyStatus()
+	st.Backup = &status.Backup{Age: -1}
+	st.Nodes[0].Problem = "it waits for the other nodes"
+	st.Nodes[0].ProblemKind = finding.NotVoting
+
+	for _, name := range []string{"Nodes up", "Topics", "Under-replicated", "Not ready", "Last backup"} {
+		wantText(t, rendered(t, st), name+" – not known here")
+	}
+}
+
+func TestTilesGiveNoAllClearBesideAnUnknownAnswer(t *testing.T) {
+	st := healthyStatus()
+	wantText(t, rendered(t, st), "Under-replicated 0 of 9", "Not ready 0 of 9")
+
+	st.Nodes[1].Silent = time.Second
+	wantText(t, rendered(t, st), "Under-replicated – not known here", "Not ready – not known here")
+
+	st.Safety.UnderReplicated = 4
+	wantText(t, rendered(t, st), "Under-replicated 4 of 9")
 }
 
 func TestEveryViewCanLeadToTheOtherNodesAndTheManual(t *testing.T) {
