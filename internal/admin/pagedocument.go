@@ -13,11 +13,11 @@ import (
 // document is the page as HTML. Text and the values of attributes are escaped; only the
 // page's own style and script are raw.
 func (p *page) document() g.Node {
-	name := " · " + p.Status.ClusterID + " · Lockstep"
-	stale := staleNotice(p.Status.NodeID, "No response"+name, p.Now, p.otherPages())
+	name := p.Status.ClusterID + " · Lockstep"
+	stale := staleNotices(p.Status.NodeID, name, p.Now, p.otherPages())
 
 	return h.Doctype(h.HTML(h.Lang("en"),
-		documentHead(p.Verdict.Text+name, h.NoScript(h.Meta(g.Attr("http-equiv", "refresh"), h.Content("5")))),
+		documentHead(p.Verdict.Text+" · "+name, h.NoScript(h.Meta(g.Attr("http-equiv", "refresh"), h.Content("5")))),
 		pageBody(p.Version, p.top(), g.Group{stale, p.content()}, link("status", "status (JSON)"))))
 }
 
@@ -32,14 +32,18 @@ func pageBody(version string, top, content g.Node, links ...g.Node) g.Node {
 		h.Script(g.Raw(pageJS)))
 }
 
-// staleNotice is sent with every view, and is hidden until the node stops responding. It then takes the place of all other content,
-// so that no old verdict stays in sight. The script fills in the reason, and gives the tab its title.
-func staleNotice(node int32, title string, now time.Time, more ...g.Node) g.Node {
-	return h.Section(h.Class("card"), h.ID("stale"), h.Role("alert"), h.Data("title", title),
-		h.Div(h.Class("headline bad"), h.H2(g.Text("No response from "+nodeLabel(node))),
-			h.P(g.Text("its last response was at "), span("nowrap", timestamp(now)))),
-		h.P(h.Span(h.ID("reason")), g.Text(" This page keeps trying, and continues when the node responds.")),
-		g.Group(more))
+// staleNotices are sent with every view, and are hidden while the page is current. One is for a page that has become too old, for
+// example in a frozen tab, and one for a node that does not respond. Each takes the place of all other content, so that no old verdict
+// stays in sight. The script fills in the reason, and gives the tab the notice's title.
+func staleNotices(node int32, name string, now time.Time, more ...g.Node) g.Node {
+	return g.Group{
+		h.P(h.Class("soft"), h.ID("waiting"), h.Data("title", name), g.Text("Waiting for a current report from "+nodeLabel(node)+".")),
+		h.Section(h.Class("card"), h.ID("stale"), h.Role("alert"), h.Data("title", "No response · "+name),
+			h.Div(h.Class("headline bad"), h.H2(g.Text("No response from "+nodeLabel(node))),
+				h.P(g.Text("its last response was at "), span("nowrap", timestamp(now)))),
+			h.P(h.Span(h.ID("reason")), g.Text(" This page keeps trying, and continues when the node responds.")),
+			g.Group(more)),
+	}
 }
 
 func timestamp(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }

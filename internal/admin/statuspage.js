@@ -3,14 +3,30 @@
 // escaped; nothing here builds markup from data.
 (() => {
   const every = 2000, patience = 5000;
+  const throttling = 60000; // a browser may delay the timers of a hidden tab by this much
   let timer = 0, busy = false;
 
-  // The style hides everything that the node has said, and shows the notice instead.
+  // These times are from the wall clock, because the monotonic clock may stop while the machine sleeps.
+  let began = 0; // of the latest request
+  let expires = 0; // of what the page shows
+
+  // With a notice, the style hides everything that the node has said.
+  const show = (notice, title = document.getElementById(notice).dataset.title) => {
+    document.title = title;
+    document.body.classList.toggle("is-waiting", notice === "waiting");
+    document.body.classList.toggle("is-stale", notice === "stale");
+  };
+
   const showStale = (reason) => {
     const field = document.getElementById("reason");
     if (field.textContent !== reason) field.textContent = reason; // a screen reader announces every change
-    document.title = document.getElementById("stale").dataset.title;
-    document.body.classList.add("is-stale");
+    show("stale");
+  };
+
+  // A reload may hang or be cancelled, and the old document then stays.
+  const reload = () => {
+    show("waiting");
+    location.reload();
   };
 
   // A row is known by its link, so that the focus follows a topic or a group when the order changes.
@@ -72,37 +88,55 @@
   // A header takes bytes, not characters.
   const headers = () => (token ? { Authorization: "Bearer " + String.fromCharCode(...new TextEncoder().encode(token)) } : {});
 
+  // Returns the node's page, or the reason why there is none.
+  const load = async () => {
+    try {
+      const resp = await fetch(location.href, { cache: "no-store", headers: headers(), signal: AbortSignal.timeout(patience) });
+      const text = await resp.text();
+      if (!resp.ok) return { reason: "The node, or a proxy in front of it, reports an error (HTTP " + resp.status + ")." };
+      const fresh = new DOMParser().parseFromString(text, "text/html");
+      if (!fresh.querySelector("body[data-build] #live")) return { reason: "Another page came in its place, probably from a proxy." };
+      return { fresh };
+    } catch {
+      return { reason: "The node's process, its machine or the network may be down." };
+    }
+  };
+
+  const askIn = (interval) => {
+    expires = Date.now() + interval + patience;
+    timer = setTimeout(ask, interval);
+  };
+
   const ask = async () => {
+    if (Date.now() > expires + (document.hidden ? throttling : 0)) show("waiting");
     if (busy) return;
     busy = true;
     clearTimeout(timer);
-    const stop = new AbortController();
-    const limit = setTimeout(() => stop.abort(), patience);
+    began = Date.now();
     const sent = token;
-    try {
-      const resp = await fetch(location.href, { cache: "no-store", headers: headers(), signal: stop.signal });
-      const text = await resp.text();
-      if (!resp.ok) throw new Error("HTTP " + resp.status);
-      const fresh = new DOMParser().parseFromString(text, "text/html");
-      // After an upgrade of the node, its page needs its own style and script.
-      if (fresh.body.dataset.build !== document.body.dataset.build) return location.reload();
+    const { fresh, reason } = await load();
+    busy = false;
+
+    // The tab was suspended during the request, so its response is old, and its failure says nothing about the node.
+    if (Date.now() - began > 2 * patience) {
+      show("waiting");
+      return ask();
+    }
+
+    askIn(document.hidden ? 5 * every : every);
+    if (reason) {
+      showStale(reason);
+    } else if (fresh.body.dataset.build !== document.body.dataset.build) {
+      return reload(); // after an upgrade of the node, its page needs its own style and script
+    } else {
       update(document.getElementById("live"), fresh.getElementById("live"));
-      document.title = fresh.title;
-      document.body.classList.remove("is-stale");
-    } catch (err) {
-      showStale(err.message.startsWith("HTTP ")
-        ? "The node, or a proxy in front of it, reports an error (" + err.message + ")."
-        : "The node's process, its machine or the network may be down.");
-    } finally {
-      clearTimeout(limit);
-      busy = false;
+      show("", fresh.title);
     }
     if (sent !== token) return ask();
 
     // The browser looked for the link's target while the page was still empty.
     if (document.body.classList.contains("is-unlocking")) document.getElementById(location.hash.slice(1))?.scrollIntoView();
     document.body.classList.remove("is-unlocking");
-    timer = setTimeout(ask, document.hidden ? 5 * every : every);
   };
 
   document.addEventListener("submit", (event) => {
@@ -119,12 +153,19 @@
   });
 
   // The Back button may bring back a view from before the token was forgotten.
-  addEventListener("pageshow", (event) => { if (event.persisted) location.reload(); });
+  addEventListener("pageshow", (event) => { if (event.persisted) reload(); });
+
+  // A frozen tab runs no script, so it could not withdraw its verdict later.
+  document.addEventListener("freeze", () => {
+    began = 0; // discards a request that is under way
+    show("waiting");
+  });
+  document.addEventListener("resume", ask);
 
   document.addEventListener("visibilitychange", () => { if (!document.hidden) ask(); });
 
   document.body.classList.add("has-script");
   document.body.classList.toggle("is-cleartext", !isSecureContext);
   useToken(storage((s) => s.getItem(tokenKey)) ?? "");
-  timer = setTimeout(ask, token ? 0 : every);
+  askIn(token ? 0 : every);
 })();
