@@ -286,7 +286,7 @@ var longer = map[string]time.Duration{
 	"TestMetrics": 8, "TestPowerCut": 5, "TestWitnessPowerCut": 5, "TestLateEndTxn": 8, "TestStreamsThroughKills": 10, "TestStreamsGroupThroughKills": 8, "TestBenchBacklog": 4, "TestScale": 8,
 	"TestAuthorizationMatrix": 8, "TestEachFileOfDataDir": 5, "TestMembers": 5, "TestStatusPage": 4, "TestBenchVerify": 5,
 	"TestBank": 8, "TestKindsOfTopics": 4, "TestSmallDisks": 5, "TestStreamsAfterAllMachinesAreLost": 5, "TestClientsThroughARestore": 6,
-	"TestKillAtEveryStepOfARestore": 5, "TestLostSiteAfterADrill": 4, "TestUpgradeAfterAFullStop": 9,
+	"TestKillAtEveryStepOfARestore": 5, "TestLostSiteAfterADrill": 4, "TestUpgradeAfterAFullStop": 8,
 	"TestEveryRepairLoadsSegments": 5, "TestKillsDuringALoad": 12, "TestPowerCutDuringALoad": 6,
 	"TestCleanersRaiseNoAlarm": 12, "TestHoleInACompactedLog": 3, "TestFullStopKeepsEverything": 4,
 	"TestFloatingThroughAnUpgrade": 4, "TestFloatingDoesNoHarm": 3, "TestRefillReadsEachLogOnce": 7, "TestAcknowledgementAtTheCommit": 3,
