@@ -21,7 +21,9 @@ public class Ordinary {
     static String roleOn(String topic, String role) { return topic.equals(secondTopic) ? "second-" + role : role; }
 
     static void waitWhileIdle() {
-        while (new java.io.File(setting("IDLE_FILE", "")).exists()) pause(200);
+        String file = setting("IDLE_FILE", "");
+        // Since Java 25, the empty name stands for the working directory, which exists.
+        while (!file.isEmpty() && new java.io.File(file).exists()) pause(200);
     }
 
     static Properties with(String role, Map<String, Object> conf) {
