@@ -23,7 +23,8 @@ type ansibleRun struct {
 	t      *testing.T
 	ctx    context.Context
 	role   string
-	python string
+	python string // runs Ansible
+	target string // the Python that runs the modules
 }
 
 // TestAnsibleComesToRest declares topics on a single broker, moves it into a cluster of three, and declares them again.
@@ -38,6 +39,8 @@ func TestAnsibleComesToRest(t *testing.T) {
 	python, err := harness.VirtualEnv(ctx, "ansible", "compat/ansible/requirements.txt")
 	a.must(err)
 	a.python = python
+	a.target, err = harness.OldVirtualEnv(ctx, "ansible-modules", "compat/ansible/modules.txt")
+	a.must(err)
 
 	c := harness.NewClusterWith(t, harness.ClusterOpts{Begin: 1, Spare: 2,
 		Settings: func(*harness.Node) []string { return []string{"topics.adopt=all", "raft.founders=1"} },
@@ -67,7 +70,7 @@ func (a *ansibleRun) must(err error) {
 
 func (a *ansibleRun) play(when, servers string, factor, changed int) {
 	a.t.Helper()
-	vars := fmt.Sprintf(`{"servers": %q, "factor": %d, "ansible_python_interpreter": %q}`, servers, factor, a.python)
+	vars := fmt.Sprintf(`{"servers": %q, "factor": %d, "ansible_python_interpreter": %q}`, servers, factor, a.target)
 	home := a.t.TempDir()
 
 	cmd := exec.CommandContext(a.ctx, a.python, "-m", "ansible", "playbook", "-v", "-i", "localhost,", "-e", vars, "compat/ansible/topics.yml")

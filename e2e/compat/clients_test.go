@@ -166,7 +166,7 @@ func pythonClients(ctx context.Context, _ *testing.T, _ string) ([]*compatClient
 func nodeClients(ctx context.Context, _ *testing.T, _ string) ([]*compatClient, error) {
 	for _, tool := range []string{"node", "npm"} {
 		if _, err := exec.LookPath(tool); err != nil {
-			return nil, fmt.Errorf("%w: kafkajs needs Node.js and npm (Debian, Ubuntu: apt-get install nodejs npm)", err)
+			return nil, fmt.Errorf("%w: kafkajs needs Node.js 26 and npm", err)
 		}
 	}
 	lock, err := os.ReadFile("compat/node/package-lock.json")

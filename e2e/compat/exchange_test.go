@@ -67,7 +67,7 @@ type exchangeRun struct {
 
 // newExchangeRun starts the first broker. It returns nil outside the test's own network.
 func newExchangeRun(t *testing.T, version, settings string) *exchangeRun {
-	guide, page, dist := guideSteps(t), pageSteps(t, exchangePage), withZooKeeper(t, version)
+	guide, page, dist := guideSteps(t), pageSteps(t, exchangePage), harness.KafkaWithZooKeeper(t, version)
 	_, err := harness.AppJars()
 	check(t, err)
 	if os.Geteuid() != 0 {

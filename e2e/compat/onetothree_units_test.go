@@ -92,18 +92,3 @@ func (h *host) installWithZooKeeper(dist *harness.KafkaDist, settings string) {
 	h.run("systemctl start zookeeper kafka")
 	h.awaitBroker()
 }
-
-// withZooKeeper fetches the jars of a release before Kafka 4.
-func withZooKeeper(t *testing.T, version string) *harness.KafkaDist {
-	dir, err := filepath.Abs("compat/zookeeper")
-	check(t, err)
-	pom, err := os.ReadFile(filepath.Join(dir, "pom.xml"))
-	check(t, err)
-	d := &harness.KafkaDist{Version: version, Java: harness.Kafka(t).Java, Conf: filepath.Join(dir, "log4j.properties")}
-	d.Libs, err = harness.Cached("zookeeper-kafka-"+version, pom, func(into string) error {
-		d.Libs = into
-		return d.FetchJars(filepath.Join(dir, "pom.xml"))
-	})
-	check(t, err)
-	return d
-}

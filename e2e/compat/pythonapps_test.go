@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -22,20 +21,10 @@ import (
 // appVenv is a virtual environment with the applications of
 // compat/apps/requirements.txt.
 var appVenv = sync.OnceValues(func() (string, error) {
-	const requirements = "compat/apps/requirements.txt"
-	text, err := os.ReadFile(requirements)
-	if err != nil {
-		return "", err
-	}
-	return harness.Cached("python-apps", text, func(into string) error {
-		ctx, cancel := context.WithTimeout(context.Background(), appTime*5)
-		defer cancel()
-		if _, err := harness.RunTool(ctx, "python3", "-m", "venv", into); err != nil {
-			return fmt.Errorf("%w: the Python applications need python3 with venv and pip (Debian, Ubuntu: apt-get install python3 python3-venv)", err)
-		}
-		_, err := harness.RunTool(ctx, filepath.Join(into, "bin", "pip"), "install", "-q", "--disable-pip-version-check", "--only-binary", ":all:", "-r", requirements)
-		return err
-	})
+	ctx, cancel := context.WithTimeout(context.Background(), appTime*5)
+	defer cancel()
+	python, err := harness.VirtualEnv(ctx, "python-apps", "compat/apps/requirements.txt")
+	return filepath.Dir(filepath.Dir(python)), err
 })
 
 // quixStreams counts words with a state that it keeps in the cluster too.

@@ -111,7 +111,7 @@ func (c *cStranger) inParts(cases []string, whole string) ([]string, error) {
 func buildLibrdkafka(ctx context.Context, into string, manifest []byte) error {
 	for _, tool := range []string{"cargo", "gcc", "g++", "make"} {
 		if _, err := exec.LookPath(tool); err != nil {
-			return fmt.Errorf("%w: librdkafka's tests need cargo and a C and C++ compiler (Debian, Ubuntu: apt-get install cargo build-essential)", err)
+			return fmt.Errorf("%w: librdkafka's tests need the cargo of Rust 1.100, make, and a C and C++ compiler", err)
 		}
 	}
 	crate := filepath.Join(into, "crate")

@@ -8,7 +8,6 @@ import (
 	"encoding/hex"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"sync"
@@ -79,18 +78,37 @@ var AppJars = JarsOf("apps", "compat/apps/pom.xml", "kafka.version")
 // VirtualEnv returns the Python of a virtual environment with the packages of
 // a requirements file.
 func VirtualEnv(ctx context.Context, name, requirements string) (string, error) {
-	const missing = "the Python clients need python3 with venv and pip (Debian, Ubuntu: apt-get install python3 python3-venv)"
+	return virtualEnvOf(ctx, "python3", name, requirements)
+}
+
+// OldVirtualEnv is VirtualEnv on Python 3.11, for old releases of libraries that have no wheel for a later Python, or fail on it.
+func OldVirtualEnv(ctx context.Context, name, requirements string) (string, error) {
+	python, err := CondaPython(ctx, "python3.11", "python=3.11")
+	if err != nil {
+		return "", err
+	}
+	return virtualEnvOf(ctx, python, name, requirements)
+}
+
+// CondaPython returns the Python of an environment with these packages from conda-forge.
+func CondaPython(ctx context.Context, name string, packages ...string) (string, error) {
+	dir, err := Cached(name, fmt.Append(nil, packages), func(into string) error {
+		args := []string{"create", "-qy", "-p", into, "-c", "conda-forge", "--override-channels"}
+		_, err := RunTool(ctx, "micromamba", append(args, packages...)...)
+		return err
+	})
+	return filepath.Join(dir, "bin", "python"), err
+}
+
+func virtualEnvOf(ctx context.Context, python, name, requirements string) (string, error) {
+	const missing = "the Python clients need the python3 that .python-version names, with venv and pip"
 	wanted, err := os.ReadFile(requirements)
 	if err != nil {
 		return "", err
 	}
-	python, err := exec.LookPath("python3")
-	if err != nil {
-		return "", fmt.Errorf("%w: %s", err, missing)
-	}
 	version, err := RunTool(ctx, python, "--version")
 	if err != nil {
-		return "", err
+		return "", fmt.Errorf("%w: %s", err, missing)
 	}
 	venv, err := Cached(name, append([]byte(version), wanted...), func(into string) error {
 		if _, err := RunTool(ctx, python, "-m", "venv", into); err != nil {
@@ -115,7 +133,7 @@ func KafkaWithZooKeeper(t *testing.T, version string) *KafkaDist {
 		t.Fatal(err)
 	}
 
-	d := &KafkaDist{Version: version, Java: Kafka(t).Java, Conf: filepath.Join(filepath.Dir(pom), "log4j.properties")}
+	d := &KafkaDist{Version: version, Java: java17(t), Conf: filepath.Join(filepath.Dir(pom), "log4j.properties")}
 	d.Libs, err = Cached("zookeeper-kafka-"+version, text, func(into string) error {
 		d.Libs = into
 		return d.FetchJars(pom)
@@ -124,4 +142,14 @@ func KafkaWithZooKeeper(t *testing.T, version string) *KafkaDist {
 		t.Fatal(err)
 	}
 	return d
+}
+
+// java17 returns the Java for the releases with ZooKeeper. Their logins call Subject.getSubject, which fails from Java 24 on.
+func java17(t *testing.T) string {
+	t.Helper()
+	found, _ := filepath.Glob("/usr/lib/jvm/*-17*/bin/java") // the pattern is valid
+	if len(found) == 0 {
+		t.Fatal("Kafka with ZooKeeper needs JDK 17 in /usr/lib/jvm (Debian 12, Ubuntu: apt-get install openjdk-17-jdk-headless)")
+	}
+	return found[0]
 }

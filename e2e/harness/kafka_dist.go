@@ -31,8 +31,7 @@ type KafkaDist struct {
 	blank   checkpoint
 }
 
-var errNeedsJava = errors.New("the e2e tests run real Apache Kafka and need Java 17 or newer with javac, and Maven: " +
-	"install them (Debian, Ubuntu: apt-get install openjdk-17-jdk-headless maven)")
+var errNeedsJava = errors.New("the e2e tests run real Apache Kafka and need Java 25 with javac, and Maven 3.10")
 
 // NewestKafka is the newest release that is tested. Most tests run on that of testdata/pom.xml.
 const NewestKafka = "4.4.0"
@@ -133,7 +132,7 @@ func (d *KafkaDist) FetchJars(pom string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	defer cancel()
 	var out strings.Builder
-	cmd := exec.Command("mvn", "-B", "-q", "-f", pom, "dependency:copy-dependencies", "-Dkafka.version="+d.Version,
+	cmd := exec.Command("mvn", "-B", "-q", "-f", pom, "validate", "dependency:copy-dependencies", "-Dkafka.version="+d.Version,
 		"-DincludeScope=runtime", "-DoutputDirectory="+d.Libs)
 	cmd.Stdout, cmd.Stderr = &out, &out
 	p, err := StartProcess("mvn", cmd)
@@ -153,7 +152,8 @@ func (d *KafkaDist) JVMFlags(heapMiB int, logFile string) []string {
 		"-XX:-UsePerfData", "-Djava.awt.headless=true", "-Dlog4j2.configurationFile=" + d.Conf, "-Dkafka.log.file=" + logFile,
 	}
 	if _, err := os.Stat(d.archive); err == nil {
-		flags = append(flags, "-Xshare:auto", "-XX:SharedArchiveFile="+d.archive, "-Xlog:disable", "-Xlog:all=error:stderr")
+		// A program that runs from its source has more modules than the archive, which Java logs as an error of cds.
+		flags = append(flags, "-Xshare:auto", "-XX:SharedArchiveFile="+d.archive, "-Xlog:disable", "-Xlog:all=error,cds=off:stderr")
 	}
 	return append(flags, "-cp", d.Libs+"/*")
 }

@@ -84,7 +84,7 @@ func installAiokafka(ctx context.Context, p *program) error {
 
 // installFromPyPI puts packages in front of those of the compatibility suite, which has their dependencies.
 func installFromPyPI(ctx context.Context, p *program, script string, packages ...string) error {
-	python, err := harness.VirtualEnv(ctx, "python", "compat/python/requirements.txt")
+	python, err := harness.OldVirtualEnv(ctx, "old-python", "compat/python/requirements.txt")
 	if err != nil {
 		return err
 	}
@@ -99,12 +99,8 @@ func installFromPyPI(ctx context.Context, p *program, script string, packages ..
 }
 
 func installFromConda(ctx context.Context, p *program, script string, packages ...string) error {
-	dir, err := harness.Cached(p.name(), fmt.Append(nil, packages), func(into string) error {
-		args := []string{"create", "-qy", "-p", into, "-c", "conda-forge", "--override-channels"}
-		_, err := harness.RunTool(ctx, "micromamba", append(args, packages...)...)
-		return err
-	})
-	p.command = []string{filepath.Join(dir, "bin", "python"), "-B", script}
+	python, err := harness.CondaPython(ctx, p.name(), packages...)
+	p.command = []string{python, "-B", script}
 	return err
 }
 
@@ -142,7 +138,7 @@ func goInstaller(file, module string) func(context.Context, *program) error {
 			path = "github.com/Shopify/sarama"
 		}
 		files := map[string][]byte{
-			"go.mod":  fmt.Appendf(nil, "module ordinary\n\ngo 1.26.0\n\nrequire %s v%s\n", path, p.version),
+			"go.mod":  fmt.Appendf(nil, "module ordinary\n\ngo 1.27.0\n\nrequire %s v%s\n", path, p.version),
 			"main.go": texts[0],
 			file:      bytes.ReplaceAll(texts[1], []byte(module), []byte(path)),
 		}

@@ -20,6 +20,7 @@
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-nop</artifactId>
+      <!-- Kafka brings the API of SLF4J 1.7, which does not find the bindings of SLF4J 2. -->
       <version>1.7.36</version>
     </dependency>
   </dependencies>
@@ -28,7 +29,7 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-dependency-plugin</artifactId>
-        <version>3.6.1</version>
+        <version>3.11.0</version>
       </plugin>
     </plugins>
   </build>

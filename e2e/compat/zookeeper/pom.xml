@@ -15,6 +15,7 @@
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-reload4j</artifactId>
+      <!-- Kafka brings the API of SLF4J 1.7, which does not find the bindings of SLF4J 2. -->
       <version>1.7.36</version>
     </dependency>
   </dependencies>
@@ -23,7 +24,7 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-dependency-plugin</artifactId>
-        <version>3.6.1</version>
+        <version>3.11.0</version>
       </plugin>
     </plugins>
   </build>

@@ -8,6 +8,7 @@
   <version>1</version>
   <packaging>pom</packaging>
   <properties>
+    <!-- Flink follows the newest connector, whose version ends with the Flink release that it is built for. -->
     <flink.version>2.2.1</flink.version>
     <connector.version>5.0.0-2.2</connector.version>
   </properties>
@@ -30,7 +31,7 @@
     <dependency>
       <groupId>org.apache.logging.log4j</groupId>
       <artifactId>log4j-slf4j-impl</artifactId>
-      <version>2.25.4</version>
+      <version>2.26.1</version>
     </dependency>
   </dependencies>
   <build>
@@ -38,7 +39,7 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-dependency-plugin</artifactId>
-        <version>3.6.1</version>
+        <version>3.11.0</version>
       </plugin>
     </plugins>
   </build>
