@@ -1,5 +1,5 @@
 # make image builds it, and names it by its version.
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 # The libraries change less often than the code, so they get a layer of their own.
 COPY go.mod go.sum ./

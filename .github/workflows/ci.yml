@@ -16,13 +16,14 @@ jobs:
     # .ci/run needs Debian and root, and makes namespaces and mounts. With Docker's 64 MiB of /dev/shm,
     # the tests that keep their files in memory would wait for real fsyncs.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init --volume /tmp --shm-size=2g
     steps:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0 # the tests of upgrades build the earlier releases
       - run: git config --global --add safe.directory "$PWD"
+      - uses: ./.github/actions/tools
       - uses: ./.github/actions/cache
       - run: .ci/run
 
@@ -32,7 +33,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true
       - name: govulncheck
         run: make vuln

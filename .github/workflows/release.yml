@@ -21,7 +21,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true
       - name: The tag is the version
         run: test "$GITHUB_REF_NAME" = "v$(deploy/package/version)"
