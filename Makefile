@@ -5,11 +5,11 @@ BIN     := bin/lockstep
 VERSION := $(shell deploy/package/version)
 
 # The linter is built once per version and Go release into .cache/bin.
-GOLANGCI_VERSION := v2.15.0
+GOLANGCI_VERSION := v2.16.0
 GOLANGCI := .cache/bin/golangci-lint-$(GOLANGCI_VERSION)-$(shell $(GO) env GOVERSION)
 
 # So is what makes packages.
-NFPM_VERSION := v2.46.3
+NFPM_VERSION := v2.49.2
 NFPM := .cache/bin/nfpm-$(NFPM_VERSION)
 
 GOVULNCHECK_VERSION := v1.11.0
