@@ -2,6 +2,7 @@ package kafkawire
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -117,8 +118,11 @@ func AppendRequestHeader(dst []byte, h RequestHeader) []byte {
 	return dst
 }
 
+// ErrStringTooLong is the error of a message that cannot be encoded.
+var ErrStringTooLong = errors.New("a string is longer than the 32767 bytes that Kafka's protocol allows")
+
 // AppendRequest appends a complete request frame. It uses req's key and version instead of
-// h's.
+// h's. It returns nil if a string is too long for the protocol.
 func AppendRequest(dst []byte, h RequestHeader, req kmsg.Request) []byte {
 	start := len(dst)
 	h.Key, h.Version = req.Key(), req.GetVersion()
@@ -127,7 +131,8 @@ func AppendRequest(dst []byte, h RequestHeader, req kmsg.Request) []byte {
 	return finishFrame(req.AppendTo(dst), start)
 }
 
-// AppendResponse appends a complete response frame and sets resp's version.
+// AppendResponse appends a complete response frame and sets resp's version. It returns nil if a string is too long
+// for the protocol.
 func AppendResponse(dst []byte, key, version int16, corr int32, resp kmsg.Response) []byte {
 	start := len(dst)
 	dst = AppendFrameSize(dst, 0)
@@ -141,6 +146,9 @@ func AppendResponse(dst []byte, key, version int16, corr int32, resp kmsg.Respon
 
 // finishFrame writes the size field of the frame that starts at start.
 func finishFrame(dst []byte, start int) []byte {
+	if dst == nil { // kmsg could not encode the message
+		return nil
+	}
 	binary.BigEndian.PutUint32(dst[start:], uint32(len(dst)-start-frameSizeLen))
 	return dst
 }

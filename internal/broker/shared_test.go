@@ -18,6 +18,7 @@ import (
 
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/brokertest"
+	"lockstep/kafkawire"
 )
 
 // meteredNetwork counts connections and requests, and delays each request, so that callers queue up as at a real broker.
@@ -207,15 +208,14 @@ func TestOneTopicDoesNotFailTheOthers(t *testing.T) {
 		ctx := t.Context()
 		mustCreateTopics(t, a, 1)
 
-		network.poison = strings.Repeat("9", 40_000)
 		failed := atOnce(50, func(topic string) error {
 			if topic == "topic-020" {
-				return second(a.CreateTopic(ctx, topic, 1, map[string]string{"retention.ms": network.poison}))
+				return second(a.CreateTopic(ctx, topic, 1, map[string]string{"retention.ms": strings.Repeat("9", 40_000)}))
 			}
 			return second(a.CreateTopic(ctx, topic, 1, nil))
 		})
-		if len(failed) != 2 || !HasCode(failed["topic-000"], kerr.TopicAlreadyExists) || !errors.Is(failed["topic-020"], ErrConnLost) {
-			t.Errorf("only the existing and the unreadable topic should fail to be created: %v", failed)
+		if len(failed) != 2 || !HasCode(failed["topic-000"], kerr.TopicAlreadyExists) || !errors.Is(failed["topic-020"], kafkawire.ErrStringTooLong) {
+			t.Errorf("only the existing topic and the one that cannot be encoded should fail to be created: %v", failed)
 		}
 
 		network.poison = "topic-030"

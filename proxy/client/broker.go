@@ -21,9 +21,15 @@ type brokerResult[T kmsg.Response] struct {
 // Ask sends the broker a request on the client's behalf, and waits for the response. req's version must be set. The broker's
 // response counts against the client's memory budget until the client's response is written.
 func Ask[T kmsg.Response](r *Request, req kmsg.Request) (T, error) {
+	frame, err := r.frameOf(req)
+	if err != nil {
+		var none T
+		return none, err
+	}
+
 	r.Memory.Release() // the new response may need the previous one's memory
 	results := make(chan brokerResult[T], 1)
-	r.Forward(&upstream.Call{Frame: r.frameOf(req), Timeout: r.BrokerTimeout, Done: func(raw []byte, mem *memory.Hold, err error) {
+	r.Forward(&upstream.Call{Frame: frame, Timeout: r.BrokerTimeout, Done: func(raw []byte, mem *memory.Hold, err error) {
 		a := decodeResponse[T](req, raw, err)
 		a.mem = mem
 		if a.err != nil {
@@ -40,8 +46,14 @@ func Ask[T kmsg.Response](r *Request, req kmsg.Request) (T, error) {
 // AskInternal sends the broker a request of the node's own, and waits for the response or the
 // end of ctx. It must not be called from the goroutine that reads the broker's responses.
 func AskInternal[T kmsg.Response](ctx context.Context, r *Request, req kmsg.Request) (T, error) {
+	var none T
+	frame, err := r.frameOf(req)
+	if err != nil {
+		return none, err
+	}
+
 	results := make(chan brokerResult[T], 1)
-	r.Broker.Send(ctx, &upstream.Call{Frame: r.frameOf(req), Timeout: r.BrokerTimeout, Internal: true, Done: func(raw []byte, mem *memory.Hold, err error) {
+	r.Broker.Send(ctx, &upstream.Call{Frame: frame, Timeout: r.BrokerTimeout, Internal: true, Done: func(raw []byte, mem *memory.Hold, err error) {
 		a := decodeResponse[T](req, raw, err)
 		mem.Release()
 		results <- a
@@ -51,8 +63,7 @@ func AskInternal[T kmsg.Response](ctx context.Context, r *Request, req kmsg.Requ
 		return a.resp, a.err
 	case <-ctx.Done():
 	}
-	var none T
-	err := context.Cause(ctx)
+	err = context.Cause(ctx)
 	if errors.Is(err, context.DeadlineExceeded) && r.Context.Err() == nil {
 		err = fmt.Errorf("%w: no response in time", upstream.ErrLost)
 	}
@@ -68,8 +79,12 @@ func (r *Request) Forward(c *upstream.Call) {
 	}
 }
 
-func (r *Request) frameOf(req kmsg.Request) []byte {
-	return kafkawire.AppendRequest(nil, kafkawire.RequestHeader{ClientID: r.ClientID}, req)[4:]
+func (r *Request) frameOf(req kmsg.Request) ([]byte, error) {
+	frame := kafkawire.AppendRequest(nil, kafkawire.RequestHeader{ClientID: r.ClientID}, req)
+	if frame == nil {
+		return nil, kafkawire.ErrStringTooLong
+	}
+	return frame[4:], nil
 }
 
 // decodeResponse decodes the broker's response to req, unless the call failed with err.

@@ -360,3 +360,19 @@ func TestUpstreamGarbageIsNotPassedOn(t *testing.T) {
 		t.Errorf("%d log lines, want 1", len(got))
 	}
 }
+
+func TestResponseThatCannotBeEncodedEndsOneConnection(t *testing.T) {
+	f := newFixture(t, nil)
+	other := f.dial()
+	other.alive()
+	f.cluster.update(func(v *proxy.View) { v.ClusterID = strings.Repeat("x", 40_000) })
+	c := f.dial()
+	c.send(&kmsg.MetadataRequest{Version: 9})
+	c.closed()
+
+	f.cluster.update(func(v *proxy.View) { v.ClusterID = "short" })
+	other.alive()
+	if got := f.log.lines("cannot encode a response", "api=Metadata"); len(got) != 1 || len(f.log.lines("panic")) > 0 {
+		t.Errorf("the log has %q, and %q", got, f.log.lines("panic"))
+	}
+}

@@ -3,6 +3,7 @@ package server
 import (
 	"maps"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/kafkawire"
@@ -81,6 +82,11 @@ func (r *request) finish(resp kmsg.Response, mem *memory.Hold) {
 		size = fetchSize(m)
 	}
 	frame := kafkawire.AppendResponse(make([]byte, 0, size), r.Key, r.Version, r.CorrelationID, resp)
+	if frame == nil { // Kafka closes the connection too
+		r.c.log.Error("cannot encode a response; connection closed", "api", kmsg.NameForKey(r.Key), "error", kafkawire.ErrStringTooLong)
+		r.slot.finish(kerr.UnknownServerError.Code, nil, mem, kafkawire.ErrStringTooLong)
+		return
+	}
 	r.slot.finish(firstError(resp), frame[4:], mem, nil)
 }
 

@@ -27,7 +27,7 @@ func (w *fixture) enableStreams(changelog bool) {
 
 func topologyOf(source string) *kmsg.StreamsGroupHeartbeatRequestTopology {
 	return &kmsg.StreamsGroupHeartbeatRequestTopology{Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{
-		{SubtopologyID: "0", SourceTopics: []string{source}, StateChangelogTopics: []kmsg.TopicInfo{{Topic: "log"}}}}}
+		{SubtopologyID: "0", SourceTopics: strings.Fields(source), StateChangelogTopics: []kmsg.TopicInfo{{Topic: "log"}}}}}
 }
 
 // streamThread behaves like Java's stream thread: it reports its tasks when they have changed, and after a failure.
@@ -266,7 +266,9 @@ func TestStoppedGroupChangesBetweenClassicAndStreams(t *testing.T) {
 		a.expectStatus("GROUP_ID_NOT_FOUND")
 		w.leave(classic)
 		advanceClock(time.Second)
-		a.source = strings.Repeat("x", testSettings.MaxEntryBytes-100)
+		for i := range 8 { // the protocol limits each name to 32 KiB
+			a.source += fmt.Sprint(" ", i, strings.Repeat("x", testSettings.MaxEntryBytes/8-20))
+		}
 		a.expectStatus("GROUP_MAX_SIZE_REACHED")
 		if w.coordinator().List()[0].GroupType != "classic" {
 			t.Error("a member that was refused has changed the type")
