@@ -82,7 +82,8 @@ func writerLevel(codec int8, level int) int {
 	case codec == codecZstd && (level == DefaultLevel || level == 0):
 		return int(zstd.SpeedDefault)
 	case codec == codecZstd:
-		return int(zstd.EncoderLevelFromZstd(level))
+		// The library's highest level is up to 40 times slower, which would keep producers waiting.
+		return int(min(zstd.EncoderLevelFromZstd(level), zstd.SpeedBestCompression))
 	// In Kafka 9 selects the fast compressor, and all other levels the thorough one.
 	case codec == codecLZ4 && (level == DefaultLevel || level == 9):
 		return 0
