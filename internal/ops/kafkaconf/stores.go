@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"crypto"
+	"crypto/sha1"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/base64"
@@ -146,10 +147,20 @@ func (s *store) setKey(der []byte) error {
 	return nil
 }
 
+// signedWithoutPassword returns a JKS file whose digest fits the empty password. Without a password Java does not check a
+// truststore's digest, but the library always does. The digest ends the file, and covers the password, a fixed text and the entries.
+func signedWithoutPassword(raw []byte) []byte {
+	entries := raw[:max(0, len(raw)-sha1.Size)]
+	digest := sha1.Sum(slices.Concat([]byte("Mighty Aphrodite"), entries))
+	return slices.Concat(entries, digest[:])
+}
+
 func readJKS(raw []byte, password, keyPassword string, withKey bool) (*store, error) {
 	ks := keystore.New(keystore.WithOrderedAliases(), keystore.WithCaseExactAliases())
-	// Without a password Java does not check a truststore's digest, which comes last.
-	if err := ks.Load(bytes.NewReader(raw), []byte(password)); err != nil && (withKey || password != "" || len(ks.Aliases()) == 0) {
+	if !withKey && password == "" {
+		raw = signedWithoutPassword(raw)
+	}
+	if err := ks.Load(bytes.NewReader(raw), []byte(password)); err != nil {
 		return nil, fmt.Errorf("check its password: %w", err)
 	}
 	s := new(store)
