@@ -110,6 +110,7 @@ func TestKeptBrokerHasEverythingAndNoNodeReturns(t *testing.T) {
 	c.createTopic(1, "orders", 3)
 	c.led(1, "orders")
 	c.awaitHealthy()
+	c.produce(c.client(c.kafka(1)), "orders", "early", 1, 7) // an offset beyond the log end would be lowered
 	c.commit("shop", "orders", 7)
 	stop := c.keepWriting("orders", 3)
 
