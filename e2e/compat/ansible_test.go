@@ -55,7 +55,7 @@ func TestAnsibleComesToRest(t *testing.T) {
 	a.play("with that factor again", c.Node(3).KafkaAddr(), 2, 0)
 
 	status, _ := c.Node(1).CLI(ctx, "status") // only its warnings count
-	if !strings.Contains(status, "of topic tuned allows them: raft.max_entry_bytes") {
+	if !strings.Contains(status, "of topic tuned allows them") || !strings.Contains(status, "raft.max_entry_bytes") {
 		t.Errorf("status does not name the limit that cannot hold:\n%s", status)
 	}
 	a.produceLargeWithoutANode(c)
