@@ -80,6 +80,8 @@ func oneBadPartition(t *testing.T, trim bool, retriedAt string) {
 		smallLogs(cfg)
 		// Otherwise the batch may be acknowledged at its commit, for as long as the leader takes the lost node for alive.
 		cfg.Acknowledge = configs.AcknowledgeBroker
+		// The scrub checks the log ends every 10 s. If it found the foreign record first, no batch would be committed or lost.
+		cfg.Recovery.ScrubInterval = 0
 	})
 	c.awaitOutput(1, statusCommand, nil, 0, `  healthy  `)
 	c.createTopic(1, "audit", 1)
