@@ -69,7 +69,7 @@ func TestCheckProduceRefusesForeignLZ4(t *testing.T) {
 // A block with S2's extension of snappy is refused. Java's library does not read it.
 func TestCheckProduceRefusesS2(t *testing.T) {
 	src := encodeRecords(testRecords(50))
-	block := s2.EncodeBest(nil, src)
+	block := s2.EncodeBest(nil, src) //nolint:staticcheck // no other encoder writes the extension that must be refused
 	if _, err := snappy.DecodeStrict(nil, block); err == nil {
 		t.Fatal("the encoder made no use of its extension: the test has no case")
 	}

@@ -77,7 +77,7 @@ func table(root fs.FS) ([]step, error) {
 		[]step{
 			{"coordinators/killed", 6 * minute, clients, "LOSS_WAY='^k' make coordinators"},
 			{"coordinators/others", 8 * minute, clients, "LOSS_WAY='^[^k]' make coordinators"},
-			{"ansible", 3 * minute, "$ANSIBLE_KAFKA_ADMIN python3 " + kafka, e2e("compat", "TestAnsibleComesToRest")},
+			{"ansible", 3 * minute, "$ANSIBLE_KAFKA_ADMIN python3 micromamba " + kafka, e2e("compat", "TestAnsibleComesToRest")},
 			{"cutoff/lockstep", 12 * minute, clients, "make cutoff ONLY=lockstep"},
 			{"cutoff/native", 7 * minute, clients, "make cutoff ONLY='native/(peers|power)'"},
 			{"sick/faults", 9 * minute, "root nft " + kafka, "make sick ROWS='^[^go]'"},
