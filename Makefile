@@ -9,7 +9,7 @@ GOLANGCI_VERSION := v2.16.0
 GOLANGCI := .cache/bin/golangci-lint-$(GOLANGCI_VERSION)-$(shell $(GO) env GOVERSION)
 
 # So is what makes packages.
-NFPM_VERSION := v2.49.2
+NFPM_VERSION := v2.48.0
 NFPM := .cache/bin/nfpm-$(NFPM_VERSION)
 
 GOVULNCHECK_VERSION := v1.11.0
