@@ -127,7 +127,7 @@ func (r aheadRound) playFaults() {
 	}
 
 	r.checkEveryBroker()
-	r.checkPaths()
+	r.checkReads()
 	r.t.Logf("%s %+v", time.Since(r.began).Round(time.Second), r.counts)
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
+	"lockstep/proxy/rights"
 )
 
 // The oracles of reads: a record that was acknowledged or delivered keeps its offset, and every read that begins later sees it.
@@ -58,6 +59,7 @@ type readers struct {
 // paths counts the responses that were ahead of the responding node's broker.
 type paths struct{ EarlyAcks, MemoryReads int }
 
+// startReaders starts the consumers of a healthy cluster, and gives them a first record in each partition.
 func (r *round) startReaders() {
 	rs := &readers{ends: make(map[partition]int64), numbers: make(map[partition]map[int64]int), offsets: make(map[int]int64)}
 	rs.ctx, rs.stop = context.WithCancel(context.Background())
@@ -71,6 +73,28 @@ func (r *round) startReaders() {
 			go rs.follow(m, p)
 		}
 	}
+
+	r.pass(settleTime) // every node has heard that the others' brokers are Apache Kafka
+	if r.plan.Authorizer {
+		r.pass(rights.Lifetime) // a node serves nothing from memory while a cached permission may be older than its ACLs
+	}
+	r.writeAheadOfBrokers()
+}
+
+// writeAheadOfBrokers writes while each append takes a moment. An append otherwise takes no simulated time, so the scheduler decides
+// whether countIfAhead reaches the broker first. A round with few records could then use both paths and count neither.
+func (r *round) writeAheadOfBrokers() {
+	for _, m := range r.machines {
+		m.faults.delay.Set(10 * time.Millisecond)
+	}
+	for _, p := range plain.all() {
+		r.mustWrite(p)
+	}
+	r.pass(tick)
+	for _, m := range r.machines {
+		m.faults.delay.Set(0)
+	}
+	r.checkPaths()
 }
 
 func (rs *readers) close() {
@@ -308,8 +332,8 @@ func (r *round) checkReads() {
 	}
 }
 
-// checkPaths fails a round that has not tested acknowledging at the commit, or reading from memory. A single broker gets no early
-// acknowledgements.
+// checkPaths fails a round whose cluster does not acknowledge at the commit, or does not read from memory. A single broker gets no
+// early acknowledgements.
 func (r *round) checkPaths() {
 	r.checkReads()
 	if used := r.counts.paths; r.plan.brokers() > 1 && (used.EarlyAcks == 0 || used.MemoryReads == 0) {

@@ -76,15 +76,6 @@ func (r *sickRound) beginPlain() {
 	r.heal()
 	r.createTopics(plain)
 	r.startReaders()
-	r.pass(settleTime) // every node has heard that the others' brokers are Apache Kafka
-
-	// Some trials acknowledge too few records to show that both paths ahead of the broker are in use.
-	for range 5 {
-		for _, p := range plain.all() {
-			r.mustWrite(p)
-		}
-		r.pass(tick)
-	}
 }
 
 func (r *sickRound) play(trials []trial) {
@@ -99,7 +90,7 @@ func (r *sickRound) play(trials []trial) {
 	if err := r.awaitReadable(); err != nil {
 		r.fail("records", "%v\n%s", err, r.problems())
 	}
-	r.checkPaths()
+	r.checkReads()
 	r.t.Logf("%s, %d acknowledged, %+v, pauses %q", time.Since(r.began).Round(time.Second), r.counts.Acknowledged, r.counts.paths, r.pauses)
 }
 

@@ -123,7 +123,7 @@ func (r *round) play() {
 	r.tryEveryFailure()
 	r.produceSaved()
 	r.checkEpochs()
-	r.checkPaths()
+	r.checkReads()
 
 	r.t.Logf("%s %+v", time.Since(r.began).Round(time.Second), r.counts)
 }
