@@ -20,6 +20,9 @@ const (
 	FaultOther       DialFault = "other"
 )
 
+// Rejected reports whether the peer is running, but the handshake with it fails.
+func (f DialFault) Rejected() bool { return f == FaultCertificate || f == FaultRefused }
+
 // DialFailure says why this node has no connection for calls to a peer.
 type DialFailure struct {
 	Fault  DialFault

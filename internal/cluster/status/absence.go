@@ -63,11 +63,6 @@ func (r *Reporter) absence(id int32, announced map[int32]*monitor.Announcement) 
 	return a
 }
 
-// rejected reports whether the node is running, but the handshake with it fails.
-func (a *Absence) rejected() bool {
-	return a.Fault == transport.FaultCertificate || a.Fault == transport.FaultRefused
-}
-
 // String returns words such as "down for 58 s". a may be nil.
 func (a *Absence) String() string {
 	if a == nil {
@@ -75,7 +70,7 @@ func (a *Absence) String() string {
 	}
 
 	state := "down"
-	if a.rejected() || a.HeardBy != 0 {
+	if a.Fault.Rejected() || a.HeardBy != 0 {
 		state = "cut off"
 	}
 

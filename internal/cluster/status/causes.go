@@ -57,7 +57,7 @@ func (s *Cluster) majorityCause(missing []int32) finding.Finding {
 	}
 
 	// Never advise a recovery while the missing nodes still run, because it would cause a split brain.
-	if running := s.nodesWhere(func(n *Node) bool { return n.absence().rejected() }); running != nil {
+	if running := s.nodesWhere(func(n *Node) bool { return n.absence().Fault.Rejected() }); running != nil {
 		return finding.New(finding.NoMajority, "node %d has no majority, because its handshake with %s fails", s.NodeID, NodeList(running)).
 			WithNext("run lockstep status on the other machines: if they have a majority, the problem is on node %d", s.NodeID).
 			WithPage(troubleshooting)

@@ -43,7 +43,7 @@ func (s *Cluster) nodeCause(n *Node) (none finding.Finding) {
 	switch {
 	case s.isHidden(n), n.ID == s.NodeID && n.isOutside(): // see addClusterCause
 		return none
-	case n.Membership == string(fsm.NodeAwaited) && !n.absence().rejected():
+	case n.Membership == string(fsm.NodeAwaited) && !n.absence().Fault.Rejected():
 		return n.awaitedCause()
 	case n.isOutside(), n.ProblemKind == finding.StandsStill:
 		return n.problemCause()

@@ -1,8 +1,10 @@
 // Package recovery prevents lockstep recover, which forces one node into a new cluster after the loss of a quorum, from destroying
 // a cluster that still has its majority.
 //
-// Before a recovery, the package asks the peers, and refuses if a majority of any Raft group responds or a peer is in contact with
-// one. After a recovery, it decides what an old node does when it meets the recovered one. A restarted node asks the other members
+// Before a recovery, the package asks the peers. It refuses if a majority of any Raft group responds, if a peer is in contact with
+// one, or if a peer runs but cannot be asked.
+//
+// After a recovery, it decides what an old node does when it meets the recovered one. A restarted node asks the other members
 // for up to 2 s before it votes. It stops only if the recovered node runs at a member's address and no peer reports a majority. A
 // running majority never stops for one node's claim; both sides report a split brain instead.
 package recovery
@@ -40,9 +42,9 @@ type admitAll struct{}
 
 func (admitAll) Admit(transport.Hello, bool) error { return nil }
 
-// CheckPeers returns why the node of cfg must not be recovered: its cluster still has a majority, or another node was recovered
-// already. voters lists each Raft group's voters according to the node's logs. patience is how long a peer goes on reporting a
-// majority that it has lost.
+// CheckPeers returns why the node of cfg must not be recovered: its cluster may still have a majority, or another node was
+// recovered already. voters lists each Raft group's voters according to the node's logs. patience is how long a peer goes on
+// reporting a majority that it has lost.
 func CheckPeers(cfg transport.Config, voters [][]int32, patience time.Duration) error {
 	running, withMajority, err := runningPeers(cfg)
 	if err != nil {
@@ -68,10 +70,15 @@ func CheckPeers(cfg transport.Config, voters [][]int32, patience time.Duration) 
 
 const runningPeersAdvice = "run `lockstep status` on those nodes. For a recovery drill, use a network that cannot reach them. To abandon their data, stop them first"
 
+const rejectedPeerAdvice = "correct that cause, and start this node again instead of recovering it. To abandon the other node's data, stop that node first"
+
 // runningPeers returns the members that respond, and those of them that report a majority. It fails if a peer has already been
-// recovered.
+// recovered, or cannot be asked although it runs.
 func runningPeers(cfg transport.Config) (running, withMajority []int32, err error) {
-	responses := askPeers(cfg)
+	responses, err := askPeers(cfg)
+	if err != nil {
+		return nil, nil, err
+	}
 	for _, id := range slices.Sorted(maps.Keys(responses)) {
 		a := responses[id]
 		if a.Recovery > cfg.Self.Recovery {
@@ -89,8 +96,9 @@ func runningPeers(cfg transport.Config) (running, withMajority []int32, err erro
 	return running, withMajority, nil
 }
 
-// askPeers returns the responses, by node.
-func askPeers(cfg transport.Config) map[int32]response {
+// askPeers returns the responses, by node. A peer whose handshake fails is not lost: it may belong to a majority that has other
+// certificates, or a release that refuses this one.
+func askPeers(cfg transport.Config) (map[int32]response, error) {
 	self := cfg.Self
 	peers := cfg.Peers
 	cfg.Self.Recovery = 0 // a member rejects the calls of a node with a higher number
@@ -100,8 +108,16 @@ func askPeers(cfg transport.Config) map[int32]response {
 	defer func() { _ = t.Close() }() // never fails
 	ctx, cancel := context.WithTimeout(context.Background(), askTimeout)
 	defer cancel()
-	responses, _ := peercall.AskAll(slices.Collect(maps.Keys(peers)), func(id int32) (response, error) { return ask(ctx, t, self, id) })
-	return responses
+
+	ids := slices.Sorted(maps.Keys(peers))
+	responses, _ := peercall.AskAll(ids, func(id int32) (response, error) { return ask(ctx, t, self, id) })
+	for _, id := range ids {
+		if failure := t.DialFailure(id); failure.Fault.Rejected() {
+			return nil, fmt.Errorf("nothing was changed: node %d runs at %s and may have a majority, but the handshake with it fails (%s); %s",
+				id, peers[id], failure.Reason, rejectedPeerAdvice)
+		}
+	}
+	return responses, nil
 }
 
 func ask(ctx context.Context, t *transport.Transport, self transport.Hello, id int32) (response, error) {
