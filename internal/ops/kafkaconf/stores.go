@@ -155,12 +155,22 @@ func signedWithoutPassword(raw []byte) []byte {
 	return slices.Concat(entries, digest[:])
 }
 
+// jksPassword returns a password as the library expects it, with one byte for each of Java's characters. The library cannot
+// represent a character above U+00FF, so such a password fails like a wrong one.
+func jksPassword(password string) []byte {
+	var narrow []byte
+	for _, c := range password {
+		narrow = append(narrow, byte(c))
+	}
+	return narrow
+}
+
 func readJKS(raw []byte, password, keyPassword string, withKey bool) (*store, error) {
 	ks := keystore.New(keystore.WithOrderedAliases(), keystore.WithCaseExactAliases())
 	if !withKey && password == "" {
 		raw = signedWithoutPassword(raw)
 	}
-	if err := ks.Load(bytes.NewReader(raw), []byte(password)); err != nil {
+	if err := ks.Load(bytes.NewReader(raw), jksPassword(password)); err != nil {
 		return nil, fmt.Errorf("check its password: %w", err)
 	}
 	s := new(store)
@@ -173,7 +183,7 @@ func readJKS(raw []byte, password, keyPassword string, withKey bool) (*store, er
 		case err != nil && !withKey:
 			chain = chain[:min(1, len(chain))] // Java trusts only a key's own certificate
 		case err != nil:
-			entry, err := ks.GetPrivateKeyEntry(alias, []byte(keyPassword))
+			entry, err := ks.GetPrivateKeyEntry(alias, jksPassword(keyPassword))
 			if err != nil {
 				return nil, fmt.Errorf("check ssl.key.password: %w", err)
 			}
@@ -188,7 +198,12 @@ func readJKS(raw []byte, password, keyPassword string, withKey bool) (*store, er
 
 func readPKCS12(raw []byte, password string, withKey bool) (*store, error) {
 	if !withKey {
-		if certs, err := pkcs12.DecodeTrustStore(raw, password); err == nil {
+		certs, err := pkcs12.DecodeTrustStore(raw, password)
+		if err != nil && !errors.Is(err, pkcs12.ErrIncorrectPassword) {
+			// Java ignores the password of a store without a MAC, but the library accepts only the empty one.
+			certs, err = pkcs12.DecodeTrustStore(raw, "")
+		}
+		if err == nil {
 			return &store{certs: certs}, nil
 		}
 	}

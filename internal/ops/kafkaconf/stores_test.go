@@ -103,3 +103,36 @@ func TestClientChecksTheBrokersCertificate(t *testing.T) {
 		}
 	}
 }
+
+// Java ignores the password of a PKCS12 truststore that has no MAC.
+func TestPasswordlessTruststoreIgnoresThePassword(t *testing.T) {
+	ca := testcert.NewCA(t, "ca")
+	open := func(format *pkcs12.Encoder, password string) ([]*x509.Certificate, error) {
+		raw := must(format.EncodeTrustStore([]*x509.Certificate{ca.Leaf}, password))
+		return Properties{"ssl.truststore.location": fileOf(t, raw), "ssl.truststore.password": "changeit"}.Trusted()
+	}
+	if trusted, err := open(pkcs12.Passwordless, ""); err != nil || len(trusted) != 1 {
+		t.Errorf("%d are trusted: %v", len(trusted), err)
+	}
+	for _, password := range []string{"", "store-secret"} {
+		if _, err := open(pkcs12.Modern, password); err == nil {
+			t.Errorf("a store with the password %q was opened with another one", password)
+		}
+	}
+}
+
+func TestJKSPasswordOutsideASCII(t *testing.T) {
+	own := testcert.NewCA(t, "ca").Issue(t, "broker")
+	ks, asJava := keystore.New(), []byte("s\xe9cret") // the library widens each byte to one of Java's characters
+	err := ks.SetPrivateKeyEntry("own", keystore.PrivateKeyEntry{PrivateKey: must(x509.MarshalPKCS8PrivateKey(own.PrivateKey)),
+		CertificateChain: []keystore.Certificate{{Type: "X.509", Content: own.Leaf.Raw}}}, asJava)
+	var out bytes.Buffer
+	if err == nil {
+		err = ks.Store(&out, asJava)
+	}
+
+	p := Properties{"ssl.keystore.location": fileOf(t, must(out.Bytes(), err)), "ssl.keystore.password": "sécret"}
+	if _, err := p.KeyPair(); err != nil {
+		t.Error(err)
+	}
+}
