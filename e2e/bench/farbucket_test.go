@@ -106,8 +106,9 @@ func (b *farBucket) list(w io.Writer, prefix string) error {
 		Size int64
 	}
 	var page struct {
-		XMLName  xml.Name `xml:"ListBucketResult"`
-		Contents []object
+		XMLName     xml.Name `xml:"ListBucketResult"`
+		IsTruncated bool
+		Contents    []object
 	}
 	sizes := stores.FilesIn(b.root.Name())
 	for _, name := range slices.Sorted(maps.Keys(sizes)) {

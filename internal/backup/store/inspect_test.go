@@ -52,8 +52,8 @@ func bucketAt(t *testing.T, server *httptest.Server) Store {
 }
 
 const (
-	oneObject = "<ListBucketResult><Contents><Key>kafka/a</Key></Contents></ListBucketResult>"
-	noObject  = "<ListBucketResult/>"
+	oneObject = "<ListBucketResult><IsTruncated>false</IsTruncated><Contents><Key>kafka/a</Key></Contents></ListBucketResult>"
+	noObject  = "<ListBucketResult><IsTruncated>false</IsTruncated></ListBucketResult>"
 	versioned = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
 	locked    = "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention><Days>30</Days></DefaultRetention></Rule></ObjectLockConfiguration>"
 	oldOne    = "<ListVersionsResult><Version><Key>kafka/a</Key><IsLatest>false</IsLatest></Version></ListVersionsResult>"
@@ -148,6 +148,24 @@ func TestRulesAreRememberedWhileTheStoreFails(t *testing.T) {
 		rules.Store(step.rules)
 		if got := Concerns(t.Context(), s); len(got) != step.warnings {
 			t.Errorf("after %s: %q", step.rules, got)
+		}
+	}
+}
+
+// A backup must not look empty because a web server or a proxy's maintenance page has responded in place of the store.
+func TestOnlyACompleteListingIsAccepted(t *testing.T) {
+	for body, complete := range map[string]bool{
+		noObject:  true,
+		oneObject: true,
+		"":        false,
+		"OK":      false,
+
+		"<html><body>Down for maintenance</body></html>":                       false,
+		"<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>": false,
+	} {
+		s := bucketAt(t, httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, body) })))
+		if err := s.List(t.Context(), "", func(string, int64) {}); (err == nil) != complete {
+			t.Errorf("the response %q gives the error %v", body, err)
 		}
 	}
 }

@@ -95,6 +95,10 @@ func (b *bucket) List(ctx context.Context, folder string, visit func(string, int
 		if err != nil {
 			return b.explain(err)
 		}
+		if !isListing(page) {
+			return fmt.Errorf("the bucket %s responds with something other than a complete listing; "+
+				"check that backup.s3.endpoint names a store with ListObjectsV2, and any proxy in front of it", b.name)
+		}
 		for _, o := range page.Contents {
 			if key := aws.ToString(o.Key); !strings.HasSuffix(key, "/") { // some stores list folders
 				visit(path.Join(folder, strings.TrimPrefix(key, prefix)), aws.ToInt64(o.Size))
@@ -102,6 +106,15 @@ func (b *bucket) List(ctx context.Context, folder string, visit func(string, int
 		}
 	}
 	return nil
+}
+
+// isListing reports whether a page ends a listing, or says where it continues. The SDK takes any other body with status 200, such as
+// a web page, for the last page of an empty folder.
+func isListing(page *s3.ListObjectsV2Output) bool {
+	if aws.ToBool(page.IsTruncated) {
+		return aws.ToString(page.NextContinuationToken) != ""
+	}
+	return page.IsTruncated != nil || page.Name != nil
 }
 
 func (b *bucket) Delete(ctx context.Context, name string) error {

@@ -33,7 +33,7 @@ func TestBackupCheckSeesVersions(t *testing.T) {
 		if r.URL.Query().Has("versioning") {
 			fmt.Fprint(w, "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
 		} else {
-			fmt.Fprint(w, "<ListBucketResult/>")
+			fmt.Fprint(w, "<ListBucketResult><IsTruncated>false</IsTruncated></ListBucketResult>")
 		}
 	}))
 	defer bucket.Close()
