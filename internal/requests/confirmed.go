@@ -10,6 +10,7 @@ import (
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/raft/proposer"
 	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
 )
 
@@ -60,17 +61,20 @@ func (rq *Requests) ConfirmLeader(ctx context.Context, group uint32) error {
 }
 
 // confirmLeader asks a majority whether this node leads a group. After the process was suspended, the node serves
-// nothing until all its leaderships count as confirmed.
+// nothing until all its leaderships count as confirmed. The check waits for that, because a short pause on a busy machine would
+// otherwise fail every request that shares it.
 func (rq *Requests) confirmLeader(ctx context.Context, g *raftnode.Group) error {
 	ctx, cancel := context.WithTimeout(ctx, readIndexTimeout)
 	defer cancel()
-	if err := g.VerifyLeader(ctx); err != nil {
-		return err
+	for range watch.Retries(ctx, time.Millisecond, 50*time.Millisecond) {
+		if err := g.VerifyLeader(ctx); err != nil {
+			return err
+		}
+		if rq.view.LeadershipConfirmed() {
+			return nil
+		}
 	}
-	if !rq.view.LeadershipConfirmed() {
-		return proposer.ErrNotLeader
-	}
-	return nil
+	return context.Cause(ctx)
 }
 
 // EndOffset implements proxy.Cluster.
@@ -79,13 +83,12 @@ func (rq *Requests) EndOffset(ctx context.Context, topic *proxy.Topic, partition
 	if g == nil {
 		return 0, &proxy.KafkaError{Code: kerr.UnknownTopicOrPartition.Code}
 	}
-	if !rq.view.LeadershipConfirmed() {
-		return 0, &proxy.KafkaError{Code: kerr.NotLeaderForPartition.Code, Message: "this process was suspended, and it is not confirmed yet that it leads"}
-	}
 	if verify {
 		if err := rq.ConfirmLeader(ctx, g.ID); err != nil {
 			return 0, &proxy.KafkaError{Code: kerr.NotLeaderForPartition.Code, Message: err.Error()}
 		}
+	} else if !rq.view.LeadershipConfirmed() {
+		return 0, &proxy.KafkaError{Code: kerr.NotLeaderForPartition.Code, Message: "this process was suspended, and it is not confirmed yet that it leads"}
 	}
 	_, end, found := monitor.CommittedOffsets(g, fsm.TP{Topic: topic.ID, Partition: partition})
 	if !found {
