@@ -66,10 +66,11 @@ func newFeatureBench(t *testing.T) *featureBench {
 	}
 
 	rows, rounds := features.Rows(), 3
-	var jvm []string
 	if f.results.Large {
 		rows, rounds = features.LargeRows(), 1
-		jvm = []string{"-Xmx2g"}
+		if os.Geteuid() != 0 {
+			t.Fatal("LARGE=1 needs root, to give the nodes the priority that they have under systemd")
+		}
 	}
 	var err error
 	f.rows, err = features.Select(rows, os.Getenv("BENCH_ROWS"))
@@ -79,7 +80,7 @@ func newFeatureBench(t *testing.T) *featureBench {
 	f.must(os.MkdirAll(f.dir, 0o755))
 
 	f.counter = startRequestCounter(t, "all")
-	f.lockstep = f.startSecureLockstep(jvm...)
+	f.lockstep = f.startSecureLockstep(f.results.Large)
 	if !f.results.Large && only != report.Lockstep && slices.ContainsFunc(f.rows, features.Row.HasRatio) {
 		f.native = f.startSecureNative()
 	}

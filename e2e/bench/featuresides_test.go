@@ -29,7 +29,7 @@ func (b *bench) addFeatureSide(key string, c *harness.Contestant, loginSeeds []s
 }
 
 // startSecureLockstep starts brokers with an authorizer, and nodes with TLS between them and a second listener for SASL.
-func (b *bench) startSecureLockstep(jvm ...string) *featureSide {
+func (b *bench) startSecureLockstep(large bool) *featureSide {
 	ca := testcert.NewCA(b.t, "bench")
 	var loginSeeds []string
 	c := harness.NewClusterWith(b.t, harness.ClusterOpts{Prepare: func(t *testing.T, n *harness.Node) {
@@ -41,7 +41,13 @@ func (b *bench) startSecureLockstep(jvm ...string) *featureSide {
 		n.Settings = append(harness.RaftTLS(n.CertificateOf(t, ca), ca.CertFile), harness.KeyFileSetting(t),
 			"listeners="+listeners, "advertised_listeners="+listeners, "broker.listeners=PLAINTEXT://"+n.Broker.Addr(),
 			"broker.client_server="+harness.Loopback(brokerPort), "broker.client_security_protocol=SASL_PLAINTEXT")
-		prepareNode(t, n, jvm...)
+		if !large {
+			prepareNode(t, n)
+			return
+		}
+		prepareNode(t, n, "-Xmx2g")
+		// The priority of deploy/systemd/lockstep.service. Beside a native cluster, it would give Lockstep an unfair share of the cores.
+		n.Through = []string{"nice", "-n", "-10"}
 	}})
 	c.BringLeadersHome()
 	return b.addFeatureSide(report.Lockstep, &harness.Contestant{Seeds: c.Bootstrap(), Cluster: c, Copies: 3}, loginSeeds)

@@ -190,7 +190,7 @@ func measuringSteps() []step {
 		{"lab", minute, "kcat " + kafka, "make lab RUN='kcat -b $NODE -L'"},
 		{"bench/large", 9 * minute, kafka, "make bench ROWS='large|transactions|apart200|far|refill|refill-plain' ROUNDS=1 WARM=5"},
 		{"bench/features", 8 * minute, kafka, "make bench-features ROUNDS=1 WARM=5"},
-		{"bench/features-large", 12 * minute, kafka, "make bench-features LARGE=1 WARM=5"},
+		{"bench/features-large", 12 * minute, "root " + kafka, "make bench-features LARGE=1 WARM=5"},
 		{"bench/restart", 3 * minute, "", "make bench-restart"},
 		{"bench/suspended", 4 * minute, kafka, "make bench-suspended ROUNDS=1"},
 		{"bench/commits", 8 * minute, "", "make bench-commits"},
