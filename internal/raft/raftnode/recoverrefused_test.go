@@ -28,22 +28,41 @@ func TestRecoverRefusesBesideAPeerThatRefusesIt(t *testing.T) {
 				c.edit = func(cfg *Config) { change(t, cfg) }
 				c.start(2, 3)
 
-				for _, peer := range []int32{2, 3} {
+				refusedFor := func(peer int32) {
 					_, err := c.newNode(survivor).Recover(withoutGaps)
-					named := fmt.Sprintf("node %d runs at %s", peer, c.peers[peer])
+					named := fmt.Sprintf("node %d may run at %s", peer, c.peers[peer])
 					if err == nil || !strings.Contains(err.Error(), named) || !strings.Contains(err.Error(), reason) {
 						t.Fatalf("want a refusal with %q and %q, got %v", named, reason, err)
 					}
-					c.stop(peer) // as the message says
 				}
+				refusedFor(2)
+				c.stop(2)
+				refusedFor(3)
 
+				survivor.Peers[3] = "unused:7400" // as the message says for an address that another machine has taken
 				recovered, err := c.newNode(survivor).Recover(withoutGaps)
 				if err != nil || recovered.Number != 1 {
-					t.Fatalf("without running peers: %+v, %v; want the first recovery", recovered, err)
+					t.Fatalf("without a reachable peer: %+v, %v; want the first recovery", recovered, err)
 				}
 			})
 		})
 	}
+}
+
+func TestRecoverRefusesACopyWithAnotherCABesideItsOriginal(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		ca := testcert.NewCA(t, "original")
+		c := newTestCluster(t, 1, func(cfg *Config) { useCA(t, cfg, ca) })
+		c.start(1)
+		c.waitReady()
+		backup := c.backUp(1)
+		useCA(t, &backup, testcert.NewCA(t, "copy"))
+
+		if _, err := c.newNode(backup).Recover(withoutGaps); err == nil || !strings.Contains(err.Error(), "nodes [1] of this cluster respond") {
+			t.Fatalf("want a refusal, got %v", err)
+		}
+	})
 }
 
 // useCA gives a node a certificate of the CA, and lets it trust only that CA.

@@ -70,7 +70,8 @@ func CheckPeers(cfg transport.Config, voters [][]int32, patience time.Duration) 
 
 const runningPeersAdvice = "run `lockstep status` on those nodes. For a recovery drill, use a network that cannot reach them. To abandon their data, stop them first"
 
-const rejectedPeerAdvice = "correct that cause, and start this node again instead of recovering it. To abandon the other node's data, stop that node first"
+const rejectedPeerAdvice = "correct that cause, and start this node again; recover it only if it then has no majority. " +
+	"If the address now belongs to another machine, give the lost node an unused address with --set raft.peers=ID=HOST:PORT,..."
 
 // runningPeers returns the members that respond, and those of them that report a majority. It fails if a peer has already been
 // recovered, or cannot be asked although it runs.
@@ -113,7 +114,7 @@ func askPeers(cfg transport.Config) (map[int32]response, error) {
 	responses, _ := peercall.AskAll(ids, func(id int32) (response, error) { return ask(ctx, t, self, id) })
 	for _, id := range ids {
 		if failure := t.DialFailure(id); failure.Fault.Rejected() {
-			return nil, fmt.Errorf("nothing was changed: node %d runs at %s and may have a majority, but the handshake with it fails (%s); %s",
+			return nil, fmt.Errorf("nothing was changed: node %d may run at %s and have a majority, but the handshake with it fails (%s); %s",
 				id, peers[id], failure.Reason, rejectedPeerAdvice)
 		}
 	}
@@ -125,9 +126,9 @@ func ask(ctx context.Context, t *transport.Transport, self transport.Hello, id i
 		return peercall.Ask[response](ctx, t, id, transport.MethodJoin, struct{}{})
 	}
 
-	// The original rejects a handshake with its own id, which proves that it runs.
+	// The original rejects a handshake with its own id or with a foreign certificate, which proves that it runs.
 	_, err := peercall.Ask[peercall.None](ctx, t, ownAddress, transport.MethodJoin, struct{}{})
-	if _, refused := errors.AsType[*transport.RefusedError](err); !refused {
+	if err == nil || !t.DialFailure(ownAddress).Fault.Rejected() {
 		return response{}, errors.New("no other node with this id runs at its address")
 	}
 	return response{Member: true, Recovery: self.Recovery}, nil
