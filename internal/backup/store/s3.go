@@ -97,7 +97,7 @@ func (b *bucket) List(ctx context.Context, folder string, visit func(string, int
 		}
 		if !isListing(page) {
 			return fmt.Errorf("the bucket %s responds with something other than a complete listing; "+
-				"check that backup.s3.endpoint names a store with ListObjectsV2, and any proxy in front of it", b.name)
+				"check that backup.s3.endpoint names a store that supports ListObjectsV2, and check any proxy in front of it", b.name)
 		}
 		for _, o := range page.Contents {
 			if key := aws.ToString(o.Key); !strings.HasSuffix(key, "/") { // some stores list folders
