@@ -8,6 +8,7 @@ import (
 	"context"
 	"os"
 	"runtime"
+	"runtime/metrics"
 	"sync"
 	"syscall"
 	"time"
@@ -24,6 +25,8 @@ const (
 	calmLooks = 10
 	// A sample delayed this much shows that goroutines are queueing, which on a saturated machine may not show as CPU time.
 	late = 100 * time.Millisecond
+	// So does a queue of this many goroutines. A timer's goroutine passes that queue, but Raft's heartbeats wait in it.
+	longQueue = 100
 )
 
 // Start adapts GOMAXPROCS until stop is called, which leaves it at its default. A value from the environment is kept.
@@ -31,7 +34,7 @@ func Start() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	if os.Getenv("GOMAXPROCS") == "" {
-		wg.Go(func() { follow(ctx, usedCPU, set) })
+		wg.Go(func() { follow(ctx, usedCPU, runnable, set) })
 	}
 	return func() {
 		cancel()
@@ -48,7 +51,7 @@ func set(one bool) {
 }
 
 // follow calls set only for a change, because that stops all goroutines for a moment.
-func follow(ctx context.Context, used func() time.Duration, set func(one bool)) {
+func follow(ctx context.Context, used func() time.Duration, queued func() uint64, set func(one bool)) {
 	defer set(false)
 	one, calm := false, 0
 	for {
@@ -61,7 +64,8 @@ func follow(ctx context.Context, used func() time.Duration, set func(one bool)) 
 		if one {
 			limit = busyCores
 		}
-		if calm = min(calm+1, calmLooks); cores >= limit || took >= lookEvery+late {
+		calm = min(calm+1, calmLooks)
+		if cores >= limit || took >= lookEvery+late || queued() >= longQueue {
 			calm = 0
 		}
 		if one != (calm == calmLooks) {
@@ -69,6 +73,13 @@ func follow(ctx context.Context, used func() time.Duration, set func(one bool)) 
 			set(one)
 		}
 	}
+}
+
+// runnable returns how many goroutines wait for a processor.
+func runnable() uint64 {
+	sample := []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}}
+	metrics.Read(sample)
+	return sample[0].Value.Uint64()
 }
 
 func usedCPU() time.Duration {

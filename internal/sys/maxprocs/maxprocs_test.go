@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"runtime"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,8 +14,11 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// stalled stands for a look that comes late, in a process that uses no CPU.
-const stalled = -1
+// These stand for looks at a process that uses no CPU.
+const (
+	stalled  = -1 // the look comes late
+	queueing = -2 // it finds many goroutines that wait for a processor
+)
 
 // changesFor returns the calls of set, for the cores that are used between two looks.
 func changesFor(t *testing.T, loads []float64) (changes []string) {
@@ -34,6 +39,11 @@ func changesFor(t *testing.T, loads []float64) (changes []string) {
 				watch.Pause(ctx, late)
 			}
 			return used
+		}, func() uint64 {
+			if look := calls/2 - 1; look < len(loads) && loads[look] == queueing {
+				return longQueue
+			}
+			return longQueue - 1
 		}, func(one bool) { changes = append(changes, fmt.Sprint(calls/2, " ", one)) })
 	})
 	return changes[:len(changes)-1]
@@ -48,6 +58,7 @@ func TestFollowsTheLoad(t *testing.T) {
 		"calm":              {slices.Concat(calm, calm), "[10 true]"},
 		"a burst":           {slices.Concat(calm, []float64{0.9}, calm), "[10 true 11 false 21 true]"},
 		"a stall":           {slices.Concat(calm, []float64{stalled}), "[10 true 11 false]"},
+		"a long queue":      {slices.Concat(calm, []float64{queueing}, calm), "[10 true 11 false 21 true]"},
 		"not calm for long": {slices.Concat(calm[1:], []float64{2}, calm[1:]), "[]"},
 		"between the two":   {slices.Concat(between, calm, between), "[30 true]"},
 	} {
@@ -80,5 +91,25 @@ func TestUsedCPUGrowsWithWork(t *testing.T) {
 		if time.Since(began) > time.Minute {
 			t.Fatal("a busy loop uses no CPU")
 		}
+	}
+}
+
+func TestRunnableCountsWaitingGoroutines(t *testing.T) {
+	defer runtime.SetDefaultGOMAXPROCS()
+	runtime.GOMAXPROCS(1)
+
+	var stop atomic.Bool
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer stop.Store(true)
+	for range 2 * longQueue {
+		wg.Go(func() {
+			for !stop.Load() {
+				runtime.Gosched()
+			}
+		})
+	}
+	if n := runnable(); n < longQueue {
+		t.Errorf("%d goroutines are runnable, want about %d", n, 2*longQueue)
 	}
 }
