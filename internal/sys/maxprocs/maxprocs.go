@@ -25,7 +25,7 @@ const (
 	calmLooks = 10
 	// A sample delayed this much shows that goroutines are queueing, which on a saturated machine may not show as CPU time.
 	late = 100 * time.Millisecond
-	// So does a queue of this many goroutines. A timer's goroutine passes that queue, but Raft's heartbeats wait in it.
+	// So does a queue of this many goroutines. A timer lets the sampling goroutine skip it, but Raft's heartbeats wait in it.
 	longQueue = 100
 )
 
