@@ -63,7 +63,7 @@ func (c *cluster) brokerIsDown(t topic, total, recordBytes int) {
 	c.must(n.Broker.Proc.Stop(ctx))
 
 	filled := c.fill(t, total, recordBytes)
-	ends := c.ends(t, c.Others(n.ID))
+	ends := c.ends(t)
 	c.awaitEntries(n)
 
 	readBefore := c.bytesRead(n)
@@ -82,7 +82,7 @@ func (c *cluster) nodeIsAway(t topic, total, recordBytes int) {
 	n.StopProxy(c.T)
 
 	filled := c.fill(t, total, recordBytes)
-	ends := c.ends(t, peers)
+	ends := c.ends(t)
 
 	readBefore := c.bytesRead(peers...)
 	c.startNode(n)

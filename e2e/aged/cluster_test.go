@@ -129,7 +129,7 @@ func healed(ctx context.Context, n *harness.Node, t topic, ends []int64) error {
 // awaitReplicas returns when every broker has what was acknowledged.
 func (c *cluster) awaitReplicas(t topic) {
 	c.T.Helper()
-	ends := c.ends(t, c.Nodes)
+	ends := c.ends(t)
 	for _, n := range c.Nodes {
 		c.await("the replicas of "+t.name, func(ctx context.Context) error { return healed(ctx, n, t, ends) })
 	}

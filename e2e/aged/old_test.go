@@ -75,7 +75,10 @@ func (c *cluster) seedOldTopics() {
 	for _, n := range c.Nodes {
 		for _, t := range topics {
 			c.await("a topic on a broker", func(ctx context.Context) error { return createAt(ctx, n.Broker.Addr(), t) })
-			c.ends(t, []*harness.Node{n})
+			c.await("the partitions on a broker", func(ctx context.Context) error {
+				_, err := brokerEnds(ctx, n, t)
+				return err
+			})
 		}
 	}
 

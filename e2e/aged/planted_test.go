@@ -113,7 +113,7 @@ func (c *cluster) verifyBesideDeletion() {
 	for range 2 {
 		c.fill(purged, 64*MiB, 512*KiB)
 		c.awaitReplicas(purged)
-		end := c.ends(purged, c.Nodes)[0]
+		end := c.ends(purged)[0]
 
 		before := c.bytesRead(c.Node(1))
 		running, done := context.WithCancel(context.Background())

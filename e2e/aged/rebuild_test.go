@@ -58,7 +58,7 @@ func (c *cluster) outdateAndRebuild(t topic, l *load, total, recordBytes int) {
 		c.must(c.write(t, noise(100), t.all()...))
 	}
 	loadBefore := l.bytes()
-	c.deleteRecords(t, c.ends(t, peers))
+	c.deleteRecords(t, c.ends(t))
 	loadAtDeletion := l.bytes()
 	filled := c.fill(t, total, recordBytes)
 	missed := func() float64 { return filled + l.bytes() - loadBefore }
@@ -73,7 +73,7 @@ func (c *cluster) outdateAndRebuild(t topic, l *load, total, recordBytes int) {
 		return nil
 	})
 
-	ends := c.ends(t, peers)
+	ends := c.ends(t)
 	before := []float64{c.bytesRead(peers[0]), c.bytesRead(peers[1])}
 	c.startNode(n)
 	atStart := c.bytesRead(n)

@@ -125,40 +125,52 @@ func (c *cluster) deleteRecords(t topic, below []int64) {
 
 // brokerEnds returns the log end offsets of a node's broker.
 func brokerEnds(ctx context.Context, n *harness.Node, t topic) ([]int64, error) {
-	asked := kmsg.ListOffsetsRequestTopic{Topic: t.name}
-	for p := range t.partitions {
-		asked.Partitions = append(asked.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: p, CurrentLeaderEpoch: -1, Timestamp: -1})
-	}
-	req := &kmsg.ListOffsetsRequest{Version: 6, ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{asked}}
-	resp, err := harness.RawCall[*kmsg.ListOffsetsResponse](ctx, n.Broker.Addr(), req)
+	resp, err := harness.RawCall[*kmsg.ListOffsetsResponse](ctx, n.Broker.Addr(), endsRequest(t))
 	if err != nil {
 		return nil, err
 	}
-
-	ends := make([]int64, t.partitions)
-	for _, p := range resp.Topics[0].Partitions {
-		if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
-			return nil, fmt.Errorf("%s/%d on broker %d: %w", t.name, p.Partition, n.ID, err)
-		}
-		ends[p.Partition] = p.Offset
+	ends, err := endsIn(resp, t)
+	if err != nil {
+		return nil, fmt.Errorf("broker %d: %w", n.ID, err)
 	}
 	return ends, nil
 }
 
-// ends returns each partition's highest log end offset on the nodes' brokers.
-func (c *cluster) ends(t topic, nodes []*harness.Node) []int64 {
+// ends returns the log end offsets that clients see. A record is acknowledged at its commit, so every broker may still end lower.
+func (c *cluster) ends(t topic) (ends []int64) {
 	c.T.Helper()
-	highest := make([]int64, t.partitions)
-	for _, n := range nodes {
-		c.await("the log end offsets", func(ctx context.Context) error {
-			ends, err := brokerEnds(ctx, n, t)
-			for p, end := range ends {
-				highest[p] = max(highest[p], end)
-			}
+	client, err := kgo.NewClient(harness.ClientOpts([]string{c.Node(1).KafkaAddr()})...)
+	c.must(err)
+	defer client.Close()
+
+	c.await("the log end offsets", func(ctx context.Context) error {
+		resp, err := endsRequest(t).RequestWith(ctx, client)
+		if err != nil {
 			return err
-		})
+		}
+		ends, err = endsIn(resp, t)
+		return err
+	})
+	return ends
+}
+
+func endsRequest(t topic) *kmsg.ListOffsetsRequest {
+	asked := kmsg.ListOffsetsRequestTopic{Topic: t.name}
+	for p := range t.partitions {
+		asked.Partitions = append(asked.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: p, CurrentLeaderEpoch: -1, Timestamp: -1})
 	}
-	return highest
+	return &kmsg.ListOffsetsRequest{Version: 6, ReplicaID: -1, TimeoutMillis: requestTimeoutMs, Topics: []kmsg.ListOffsetsRequestTopic{asked}}
+}
+
+func endsIn(resp *kmsg.ListOffsetsResponse, t topic) ([]int64, error) {
+	ends := make([]int64, t.partitions)
+	for _, p := range resp.Topics[0].Partitions {
+		if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
+			return nil, fmt.Errorf("%s/%d: %w", t.name, p.Partition, err)
+		}
+		ends[p.Partition] = p.Offset
+	}
+	return ends, nil
 }
 
 func (c *cluster) configure(t topic, name, value string) {
