@@ -77,6 +77,8 @@ type AdoptedPartition struct {
 	// GapsEnd is the offset after the last gap of a log that is not compacted, or 0. lockstep leave makes such gaps of an earlier
 	// cluster's fillers. It needs AdoptedGapsLevel.
 	GapsEnd int64 `json:"gaps_end,omitempty"`
+	// ReservedEnd is Partition.ReservedEnd, for a log whose consumers may have read beyond End. It needs ReservedOffsetsLevel.
+	ReservedEnd int64 `json:"reserved_end,omitempty"`
 }
 
 // AdoptedGapsLevel is the feature level from which a log with gaps is adopted, although it is not compacted.
@@ -155,6 +157,8 @@ func (a *AdoptedPartition) problem() string {
 	switch {
 	case a.Start < 0 || a.End < a.Start || a.End > 1<<62:
 		return "its offsets are not in order"
+	case !mayReserve(a.End, a.ReservedEnd):
+		return "it reserves too many offsets"
 	case !a.lastBatchFits():
 		return "its last batch is not where it ends"
 	case len(a.HashPoints) > MaxAdoptedHashPoints:
@@ -229,23 +233,8 @@ func (c *Catalog) adoptTopic(a *AdoptTopic, clockMs int64) Result {
 	if !hasSource || len(a.Adopted.Partitions) == 0 || len(a.Adopted.Partitions) > MaxPartitions || a.Groups < 1 {
 		return rejected(kerr.InvalidRequest.Code, "an adopted topic has a source broker and 1 to %d partitions", MaxPartitions)
 	}
-	if a.Adopted.Transactions && c.FeatureLevel < TransactionLevel {
-		return rejected(kerr.InvalidRequest.Code, "a topic with transactions is adopted from feature level %d on", TransactionLevel)
-	}
-	if HasGaps(a.Adopted.Partitions) && c.FeatureLevel < AdoptedGapsLevel {
-		return rejected(kerr.InvalidRequest.Code, "a topic with offset gaps is adopted from feature level %d on", AdoptedGapsLevel)
-	}
-	if (a.KnownAs != nil || a.LastProducer != 0) && c.FeatureLevel < WitnessLevel {
-		return belowWitnessLevel()
-	}
-	if a.Factor != 0 && c.FeatureLevel < DeclaredLevel {
-		return belowDeclaredLevel()
-	}
-	if a.EpochOffset != 0 && c.FeatureLevel < RisingEpochsLevel {
-		return belowRisingEpochsLevel()
-	}
-	if a.RestoredFrom != "" && c.FeatureLevel < FinalEndsLevel {
-		return belowFinalEndsLevel()
+	if r := c.checkAdoptionLevel(a); r.Verdict == Rejected {
+		return r
 	}
 	for i := range a.Adopted.Partitions {
 		if why := a.Adopted.Partitions[i].problem(); why != "" {
@@ -270,6 +259,32 @@ func (c *Catalog) adoptTopic(a *AdoptTopic, clockMs int64) Result {
 	c.skipProducerID(a.LastProducer)
 	c.adoptGroups(a, c.consumersEnv(clockMs))
 	return Result{Topic: t.ID}
+}
+
+// checkAdoptionLevel rejects an adoption with a field that the catalog's feature level does not have.
+func (c *Catalog) checkAdoptionLevel(a *AdoptTopic) Result {
+	if a.Adopted.Transactions && c.FeatureLevel < TransactionLevel {
+		return rejected(kerr.InvalidRequest.Code, "a topic with transactions is adopted from feature level %d on", TransactionLevel)
+	}
+	if HasGaps(a.Adopted.Partitions) && c.FeatureLevel < AdoptedGapsLevel {
+		return rejected(kerr.InvalidRequest.Code, "a topic with offset gaps is adopted from feature level %d on", AdoptedGapsLevel)
+	}
+	if (a.KnownAs != nil || a.LastProducer != 0) && c.FeatureLevel < WitnessLevel {
+		return belowWitnessLevel()
+	}
+	if a.Factor != 0 && c.FeatureLevel < DeclaredLevel {
+		return belowDeclaredLevel()
+	}
+	if a.EpochOffset != 0 && c.FeatureLevel < RisingEpochsLevel {
+		return belowRisingEpochsLevel()
+	}
+	if a.RestoredFrom != "" && c.FeatureLevel < FinalEndsLevel {
+		return belowFinalEndsLevel()
+	}
+	if a.Adopted.reservesOffsets() && c.FeatureLevel < ReservedOffsetsLevel {
+		return rejected(kerr.InvalidRequest.Code, "a topic with reserved offsets is adopted from feature level %d on", ReservedOffsetsLevel)
+	}
+	return Result{}
 }
 
 // partition returns the description of one partition, nil if there is none.
@@ -299,6 +314,7 @@ func openPartition(o *Open, tp TP, recovery int16) *Partition {
 	}
 	p.setEnd(partlog.Position{Offset: a.End, Next: partlog.Adopted(a.End), Hash: a.Hash})
 	p.LogStart = a.Start
+	p.ReservedEnd = a.ReservedEnd
 	p.LastBatch = a.Last
 	p.HashPoints = slices.Clone(a.HashPoints)
 	p.forgotProducers = true // earlier producers are unknown: as in Kafka, they may continue with any sequence

@@ -174,7 +174,7 @@ type Open struct {
 	Adopted      *Adopted          `json:"adopted,omitempty"`  // with KindOpenAdopted
 	// Recreated is CatalogTopic.Recreated. Only from feature level 1 on.
 	Recreated bool `json:"recreated,omitempty"`
-	// HasGap says that a SkipOffsets has left fillers in one of the topic's partitions in this group. Only the state has it.
+	// HasGap says that one of the topic's partitions has the fillers of a gap, or will get them. Only the state has it.
 	HasGap bool `json:"has_gap,omitempty"`
 }
 

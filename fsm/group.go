@@ -48,7 +48,7 @@ type Result struct {
 	Parts     []PartResult // nil if all parts have the command's verdict
 
 	Open       *Open // KindOpen, KindOpenAdopted; KindConfig: with the new settings, nil if nothing changed
-	Partitions []TP  // KindOpen, KindOpenAdopted: those that were opened; KindClose: those that were closed; KindSkipOffsets: those with a gap
+	Partitions []TP  // KindOpen, KindOpenAdopted: those that were opened; KindClose: those that were closed; KindSkipOffsets, KindReserveOffsets: those with a gap
 
 	Closed CloseResult // KindClose
 
@@ -63,7 +63,7 @@ type Result struct {
 // CloseResult is the part of a Result that describes a Close.
 type CloseResult struct {
 	Close   *Close
-	LogEnds map[int32]int64 // the log end offset of each partition that was closed
+	LogEnds map[int32]int64 // Partition.FirstNewOffset of each partition that was closed
 }
 
 // Item is a batch or transaction marker that a command appended to a partition. A command may append several.
@@ -240,6 +240,8 @@ func (g *Group) apply(term uint64, args any, log gains) Result {
 		return g.recover(a)
 	case *SkipOffsets:
 		return g.skipOffsets(a, log)
+	case *ReserveOffsets:
+		return g.reserveOffsets(a)
 	case *Config:
 		return g.config(a)
 	case *ExpireProducers:
@@ -284,6 +286,7 @@ func (g *Group) append(a appendArgs, log gains) Result {
 	}
 	r := p.admit(a.batch, g.ClockMs)
 	if r.Verdict == Appended {
+		log.appendGap(p)
 		log.append(p, p.End().Place(p.TP.Topic, a.batch))
 	}
 	return r
@@ -326,7 +329,7 @@ func (g *Group) open(a *Open) Result {
 		g.PartitionsVersion++
 	}
 	old := g.Topics[a.Topic]
-	a.HasGap = old != nil && old.HasGap
+	a.HasGap = old != nil && old.HasGap || a.Adopted.reservesOffsets()
 	if len(r.Partitions) > 0 || old != nil {
 		g.Topics[a.Topic] = a
 	}
@@ -347,7 +350,7 @@ func (g *Group) close(a *Close) Result {
 	slices.SortFunc(r.Partitions, TP.Compare)
 	r.Closed.LogEnds = make(map[int32]int64, len(r.Partitions))
 	for _, tp := range r.Partitions {
-		r.Closed.LogEnds[tp.Partition] = g.Partitions[tp].NextOffset
+		r.Closed.LogEnds[tp.Partition] = g.Partitions[tp].FirstNewOffset()
 		delete(g.Partitions, tp)
 		delete(g.SharePartitions, tp)
 	}

@@ -15,28 +15,29 @@ type Kind byte
 // The commands of every group. The numbers of all commands are part of the Raft log's
 // format and are never reused.
 const (
-	KindAppend               Kind = 1  // append one record batch to a partition
-	KindOpen                 Kind = 2  // create partitions of a topic in this group
-	KindClose                Kind = 3  // delete all partitions of a topic in this group
-	KindLogStart             Kind = 4  // raise a partition's log start offset
-	KindTruncate             Kind = 5  // remove the end of a partition's log
-	KindRecover              Kind = 6  // continue after the group lost its quorum
-	KindConfig               Kind = 7  // change a topic's settings in this group
-	KindExpireProducers      Kind = 8  // drop idle producers
-	KindKeepSpans            Kind = 9  // start tracking log age and size, for retention
-	KindRefusedBatch         Kind = 10 // a producer may continue after a rejected batch
-	KindAppendMerged         Kind = 11 // append several producers' batches as one
-	KindAppendInTransaction  Kind = 12 // append a transaction's batch
-	KindEndTransaction       Kind = 13 // append a transaction's markers
-	KindEndTransactionsBelow Kind = 14 // abort the transactions that a recovery left open
-	KindAdoptProducers       Kind = 15 // the idempotent producers of an adopted partition
-	KindOpenAdopted          Kind = 33 // as KindOpen, for an adopted topic
-	KindForgetLostBatches    Kind = 92 // producers may resend batches whose loss an operator accepted
-	KindOpenSharePartition   Kind = 94 // create a share-partition
-	KindUpdateSharePartition Kind = 95 // a share group has acknowledged or released records
-	KindDropSharePartition   Kind = 96 // delete a share-partition
-	KindEvictProducers       Kind = 97 // drop idle producers early, to free memory
-	KindSkipOffsets          Kind = 98 // leave a gap after a lost quorum
+	KindAppend               Kind = 1   // append one record batch to a partition
+	KindOpen                 Kind = 2   // create partitions of a topic in this group
+	KindClose                Kind = 3   // delete all partitions of a topic in this group
+	KindLogStart             Kind = 4   // raise a partition's log start offset
+	KindTruncate             Kind = 5   // remove the end of a partition's log
+	KindRecover              Kind = 6   // continue after the group lost its quorum
+	KindConfig               Kind = 7   // change a topic's settings in this group
+	KindExpireProducers      Kind = 8   // drop idle producers
+	KindKeepSpans            Kind = 9   // start tracking log age and size, for retention
+	KindRefusedBatch         Kind = 10  // a producer may continue after a rejected batch
+	KindAppendMerged         Kind = 11  // append several producers' batches as one
+	KindAppendInTransaction  Kind = 12  // append a transaction's batch
+	KindEndTransaction       Kind = 13  // append a transaction's markers
+	KindEndTransactionsBelow Kind = 14  // abort the transactions that a recovery left open
+	KindAdoptProducers       Kind = 15  // the idempotent producers of an adopted partition
+	KindOpenAdopted          Kind = 33  // as KindOpen, for an adopted topic
+	KindForgetLostBatches    Kind = 92  // producers may resend batches whose loss an operator accepted
+	KindOpenSharePartition   Kind = 94  // create a share-partition
+	KindUpdateSharePartition Kind = 95  // a share group has acknowledged or released records
+	KindDropSharePartition   Kind = 96  // delete a share-partition
+	KindEvictProducers       Kind = 97  // drop idle producers early, to free memory
+	KindSkipOffsets          Kind = 98  // append a gap; only in stored logs
+	KindReserveOffsets       Kind = 100 // leave a gap before the next batch
 )
 
 // The commands of the catalog, in group 0 only.
@@ -137,6 +138,7 @@ var decoders = map[Kind]func(body []byte) (any, error){
 	KindTruncate:          decodeJSON[Truncate],
 	KindRecover:           decodeJSON[Recover],
 	KindSkipOffsets:       decodeJSON[SkipOffsets],
+	KindReserveOffsets:    decodeJSON[ReserveOffsets],
 	KindConfig:            decodeJSON[Config],
 	KindRefusedBatch:      decodeJSON[RefusedBatch],
 	KindOpenAdopted:       decodeJSON[Open],

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"math"
+	"slices"
 
 	"lockstep/kafkawire"
 )
@@ -167,7 +168,9 @@ func (l *Lookback) Apply(index uint64, data []byte) (items []Item, err error) {
 	err = eachCommand(index, data, func(at LogPosition, args any) {
 		log := gains{l.replayed, at, &items}
 		if a, ok := args.(*SkipOffsets); ok {
-			l.replayed.skipOffsets(a, gains{l.replayed, at, nil}) // the fillers move later offsets, and are not worth saving
+			l.replayed.skipOffsets(a, log)
+		} else if a, ok := args.(*ReserveOffsets); ok {
+			l.reserve(a)
 		} else if tp, senders := sendersOf(args); senders == nil {
 			l.replayed.applyInPartitions(args, log)
 		} else if p := l.partitions[tp]; p != nil {
@@ -176,10 +179,20 @@ func (l *Lookback) Apply(index uint64, data []byte) (items []Item, err error) {
 		}
 	})
 
+	items = slices.DeleteFunc(items, Item.IsGap) // the fillers move later offsets, and are not worth saving
 	for i := range items {
 		items[i].Base += l.partitions[items[i].TP].start
 	}
 	return items, err
+}
+
+// reserve reserves as many offsets as the command did, because the replayed partitions count from 0.
+func (l *Lookback) reserve(a *ReserveOffsets) {
+	for _, r := range a.Reservations {
+		if p := l.replayed.Partitions[r.TP]; p != nil && mayReserve(r.From, r.To) {
+			p.ReservedEnd = max(p.ReservedEnd, p.NextOffset+r.To-r.From)
+		}
+	}
 }
 
 // expect lets a new producer begin with its earliest batch. An uncertain partition takes every batch.

@@ -91,7 +91,7 @@ func (g *Group) appendMerged(a *mergedArgs, log gains) Result {
 	if !ok {
 		return g.notOpen(a.tp)
 	}
-	r := Result{TP: a.tp, BaseOffset: p.NextOffset, LogStart: p.LogStart, PartCount: int32(a.parts())}
+	r := Result{TP: a.tp, BaseOffset: p.FirstNewOffset(), LogStart: p.LogStart, PartCount: int32(a.parts())}
 	for i := range a.parts() {
 		s := a.sender(i)
 		part := p.judge(s, r.EndOffset(), g.ClockMs)
@@ -109,12 +109,13 @@ func (g *Group) appendMerged(a *mergedArgs, log gains) Result {
 	}
 	batch, err := a.appended(r.Parts)
 	if err != nil { // only a faulty leader proposes such a batch
-		p.truncateProducers(r.BaseOffset)
+		p.truncateProducers(p.NextOffset)
 		r = rejected(kerr.CorruptMessage.Code, "the leader damaged the batch when it merged it; send it again")
 		r.TP = a.tp
 		return r
 	}
 	r.Verdict = Appended
+	log.appendGap(p)
 	log.append(p, p.End().Place(a.tp.Topic, batch))
 	return r
 }

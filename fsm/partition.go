@@ -30,6 +30,10 @@ type Partition struct {
 	Hash       uint64 // running hash of the whole log, see partlog.Position
 	LogStart   int64  // the log start offset
 
+	// ReservedEnd is the lowest offset that a batch may get; see ReserveOffsets. It stays when the log has passed it, so that a
+	// truncation cannot remove the gap.
+	ReservedEnd int64
+
 	Epoch      int16 // producer epoch with which the next batch goes to the brokers: Group.Recovery
 	EpochStart int64 // the first offset that may have Epoch
 
@@ -85,7 +89,7 @@ func (p *Partition) admit(b kafkawire.Batch, nowMs int64) Result {
 		r.Message = why
 		return r
 	}
-	part := p.judge(b.Sender(), p.NextOffset, nowMs)
+	part := p.judge(b.Sender(), p.FirstNewOffset(), nowMs)
 	r.Verdict = part.Verdict
 	r.Code = part.Code
 	r.BaseOffset = part.BaseOffset

@@ -6,8 +6,6 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-
-	"lockstep/fsm/partlog"
 )
 
 // A cluster of one has no peer from which it could copy a quarantined replica, so it adopts the broker's log again. The new topic
@@ -100,19 +98,20 @@ func (c *Catalog) replaceTopic(t *CatalogTopic, a *AdoptTopic) {
 	c.forgetLost(old.ID)
 }
 
-// GapsAfterAdoption returns the gaps, by Raft group, that keep a topic from using the offsets of the topic that it replaces.
-func (t *CatalogTopic) GapsAfterAdoption() map[uint32][]Gap {
-	gaps := make(map[uint32][]Gap)
+// ReservationsAfterAdoption returns the reservations, by Raft group, that keep a topic from using the offsets of the topic that it
+// replaces.
+func (t *CatalogTopic) ReservationsAfterAdoption() map[uint32][]Reservation {
+	reservations := make(map[uint32][]Reservation)
 	for _, n := range slices.Sorted(maps.Keys(t.Replaces.UsedBelow)) {
 		used := t.Replaces.UsedBelow[n]
-		length := GapLength(used - (&Open{Adopted: t.Adopted}).AdoptedEnd(n))
-		if n < 0 || int(n) >= len(t.Groups) || length == 0 {
+		end := (&Open{Adopted: t.Adopted}).AdoptedEnd(n)
+		if n < 0 || int(n) >= len(t.Groups) || used <= end {
 			continue
 		}
 		group := t.Groups[n]
-		gaps[group] = append(gaps[group], Gap{TP: TP{Topic: t.ID, Partition: n}, Fillers: length / partlog.GapStep, Below: used})
+		reservations[group] = append(reservations[group], newReservation(TP{Topic: t.ID, Partition: n}, end, used-end))
 	}
-	return gaps
+	return reservations
 }
 
 // RememberedBatches returns the batches whose retries the partition would recognize, in no order. The batches of one producer

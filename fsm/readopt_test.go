@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm/consumers"
-	"lockstep/fsm/partlog"
 )
 
 // oneNodeWithTopic returns the catalog of a cluster of one, and its live topic.
@@ -88,10 +87,10 @@ func TestGapAfterAdoptionIsLeftOnce(t *testing.T) {
 	topic := m.Catalog.Topics[m.want("adopt", Control(KindAdoptTopic, readoption(m, old)), Done, 0).Topic]
 	m.want("open", Control(topic.OpenKind(), topic.Open(m.Index, []int32{0})), Done, 0)
 	for range 2 {
-		m.want("skip", Control(KindSkipOffsets, SkipOffsets{Gaps: topic.GapsAfterAdoption()[topic.Groups[0]]}), Done, 0)
+		m.want("skip", Control(KindReserveOffsets, ReserveOffsets{Reservations: topic.ReservationsAfterAdoption()[topic.Groups[0]]}), Done, 0)
 	}
-	if end := m.Partitions[TP{Topic: topic.ID}].NextOffset; end != 5+partlog.GapStep {
-		t.Errorf("the log ends at %d", end)
+	if p := m.Partitions[TP{Topic: topic.ID}]; p.NextOffset != 5 || p.FirstNewOffset() != topic.Replaces.UsedBelow[0] {
+		t.Errorf("the log ends at %d, and continues at %d", p.NextOffset, p.FirstNewOffset())
 	}
 }
 

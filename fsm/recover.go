@@ -31,7 +31,7 @@ type Reconciliation struct {
 	Changed []CatalogTopic `json:"changed,omitempty"`
 	// Ends has the log end offset of every partition, by topic id.
 	Ends map[uint64][]int64 `json:"ends,omitempty"`
-	// Gaps has the number of offsets that every partition skips after its end, by topic id.
+	// Gaps has the number of offsets that a SkipOffsets appends to every partition, by topic id. Only stored logs have it.
 	Gaps map[uint64][]int64 `json:"gaps,omitempty"`
 
 	// Committed are the numbers of the transactions that are open in the catalog, and committed in a partition.
@@ -47,7 +47,7 @@ func (r *Reconciliation) end(tp TP) (int64, bool) {
 	return max(ends[tp.Partition], 0), true
 }
 
-// resume returns the offset at which a consumer continues. One that has read all surviving records continues after the gap.
+// resume returns the offset at which a consumer continues. One that has read all surviving records continues at the log end.
 func (r *Reconciliation) resume(tp TP, offset int64) int64 {
 	end, known := r.end(tp)
 	if !known || offset < end {

@@ -3,11 +3,9 @@ package fsm
 import (
 	"cmp"
 	"slices"
-
-	"lockstep/fsm/partlog"
 )
 
-// Clients may have seen offsets that the survivor's logs do not have. A recovery therefore leaves a gap after every log. This file
+// Clients may have seen offsets that the survivor's logs do not have. A recovery therefore reserves a gap after every log. This file
 // collects what the logs know about the lost offsets, and turns the caller's decision into commands.
 
 // SurvivingPartition is a partition that a recovery keeps.
@@ -15,11 +13,13 @@ type SurvivingPartition struct {
 	TP    TP
 	Topic string
 	End   int64 // the log end offset
+	// ReservedEnd is Partition.ReservedEnd. If it is above End, an earlier gap has not been written yet.
+	ReservedEnd int64
 	// Committed is the highest offset that a consumer group has committed. The lost log has probably reached it.
 	Committed int64
 	// LastEntryMs is the wall time at which a leader wrote the newest entry of the partition's Raft log, 0 if it is unknown.
 	LastEntryMs int64
-	// HasGap says that an earlier run of the recovery has left the gap, and that the node has not started since.
+	// HasGap says that an earlier run of the recovery has reserved the gap, and that the node has not started since.
 	HasGap bool
 	// Growth are samples of how the log has grown, without earlier gaps. They ascend, and the last one is at the log's end.
 	Growth []Growth
@@ -31,21 +31,19 @@ type Growth struct{ ClockMs, Offsets int64 }
 // NoteLeaderEntry takes the wall time of each entry that a leader wrote, in order with NoteEntry. A recovery's entries have no time.
 func (g *LoggedGroup) NoteLeaderEntry(timeMs int64) {
 	g.lastEntryMs = timeMs
-	g.skipped = nil
+	g.reserved = nil
 }
 
-func (g *LoggedGroup) noteSkipped(a *SkipOffsets) {
-	if g.skipped == nil {
-		g.skipped = make(map[TP]bool)
+func (g *LoggedGroup) noteReserved(a *ReserveOffsets) {
+	if g.reserved == nil {
+		g.reserved = make(map[TP]bool)
 	}
-	for _, gap := range a.Gaps {
-		if gap.Below == 0 { // otherwise the gap is not a recovery's
-			g.skipped[gap.TP] = true
-		}
+	for _, r := range a.Reservations {
+		g.reserved[r.TP] = true
 	}
 }
 
-// loggedEnd is a partition's log end offset in an earlier state of its group.
+// loggedEnd is a partition's FirstNewOffset in an earlier state of its group.
 type loggedEnd struct {
 	Growth
 	recovery int16
@@ -57,7 +55,7 @@ func (g *LoggedGroup) noteEnds(state *Group) {
 		g.earlierEnds = make(map[TP][]loggedEnd)
 	}
 	for tp, p := range state.Partitions {
-		g.earlierEnds[tp] = append(g.earlierEnds[tp], loggedEnd{Growth{state.ClockMs, p.NextOffset}, state.Recovery})
+		g.earlierEnds[tp] = append(g.earlierEnds[tp], loggedEnd{Growth{state.ClockMs, p.FirstNewOffset()}, state.Recovery})
 	}
 }
 
@@ -66,7 +64,7 @@ func (g *LoggedGroup) growth(p *Partition) []Growth {
 	samples := []Growth{{ClockMs: g.State.ClockMs}}
 	for _, e := range g.earlierEnds[p.TP] {
 		if e.recovery == g.State.Recovery { // otherwise a gap lies between
-			samples = append(samples, Growth{e.ClockMs, e.Offsets - p.NextOffset})
+			samples = append(samples, Growth{e.ClockMs, e.Offsets - p.FirstNewOffset()})
 		}
 	}
 
@@ -110,8 +108,12 @@ func (p *RecoveryPlan) notePartitions(s survivor, t *CatalogTopic) {
 	for n, end := range p.Catalog.Ends[t.ID] {
 		tp := TP{Topic: t.ID, Partition: int32(n)}
 		group := &s.groups[t.Groups[n]]
-		kept := SurvivingPartition{TP: tp, Topic: t.Name, End: end, Committed: s.commits[tp], LastEntryMs: group.lastEntryMs, HasGap: group.skipped[tp]}
+		kept := SurvivingPartition{TP: tp, Topic: t.Name, End: end, Committed: s.commits[tp], LastEntryMs: group.lastEntryMs, HasGap: group.reserved[tp]}
+		if adopted := t.Adopted.partition(tp.Partition); adopted != nil {
+			kept.ReservedEnd = adopted.ReservedEnd
+		}
 		if part := group.State.Partitions[tp]; part != nil {
+			kept.ReservedEnd = part.ReservedEnd
 			kept.Growth = group.growth(part)
 		}
 		p.Partitions = append(p.Partitions, kept)
@@ -119,33 +121,18 @@ func (p *RecoveryPlan) notePartitions(s survivor, t *CatalogTopic) {
 	p.kept[t.ID] = *t
 }
 
-// GapLength returns the length of the shortest gap that has at least the given number of offsets.
-func GapLength(offsets int64) int64 {
-	offsets = min(max(offsets, 0), maxGapFillers*partlog.GapStep)
-	fillers := (offsets + partlog.GapStep - 1) / partlog.GapStep
-	return fillers * partlog.GapStep
-}
-
-// LeaveGaps makes each of the plan's Partitions skip GapLength(offsets[tp]) offsets. Call it at most once.
+// LeaveGaps makes each of the plan's Partitions reserve the offsets[tp] offsets after its End. Call it at most once.
 func (p *RecoveryPlan) LeaveGaps(offsets map[TP]int64) {
-	p.Catalog.Gaps = make(map[uint64][]int64)
 	for _, part := range p.Partitions {
-		length := GapLength(offsets[part.TP])
-		if length == 0 {
+		if offsets[part.TP] <= 0 {
 			continue
 		}
-		t := p.kept[part.TP.Topic]
-		if p.Catalog.Gaps[t.ID] == nil {
-			p.Catalog.Gaps[t.ID] = make([]int64, len(t.Groups))
-		}
-		p.Catalog.Gaps[t.ID][part.TP.Partition] = length
-
-		group := t.Groups[part.TP.Partition]
-		p.gaps[group] = append(p.gaps[group], Gap{TP: part.TP, Fillers: length / partlog.GapStep})
+		group := p.kept[part.TP.Topic].Groups[part.TP.Partition]
+		p.gaps[group] = append(p.gaps[group], newReservation(part.TP, part.End, offsets[part.TP]))
 	}
 }
 
-// gapCommands returns the commands that leave the gaps of a group. The lost nodes may have written to partitions that the
+// gapCommands returns the commands that reserve the gaps of a group. The lost nodes may have written to partitions that the
 // survivor's group has not opened, so it opens them first.
 func (p *RecoveryPlan) gapCommands(group uint32) (commands []Command) {
 	if len(p.gaps[group]) == 0 {
@@ -170,5 +157,5 @@ func (p *RecoveryPlan) gapCommands(group uint32) (commands []Command) {
 		t := p.kept[open.Topic]
 		commands = append(commands, Control(t.OpenKind(), open))
 	}
-	return append(commands, Control(KindSkipOffsets, SkipOffsets{Gaps: p.gaps[group]}))
+	return append(commands, Control(KindReserveOffsets, ReserveOffsets{Reservations: p.gaps[group]}))
 }

@@ -27,7 +27,7 @@ type LoggedGroup struct {
 	Closed map[uint64]string
 
 	lastEntryMs int64       // see NoteLeaderEntry
-	skipped     map[TP]bool // the partitions that got a gap after the newest entry of a leader
+	reserved    map[TP]bool // the partitions that reserved offsets after the newest entry of a leader
 	earlierEnds map[TP][]loggedEnd
 	committed   []uint64 // numbers of transactions, in no order; the logs may hold millions
 }
@@ -38,7 +38,7 @@ func (g *LoggedGroup) NoteEntry(data []byte) error {
 	if g.Closed == nil {
 		g.Closed = make(map[uint64]string)
 	}
-	return eachCommandOf(data, []Kind{KindClose, KindRecover, KindEndTransaction, KindSkipOffsets}, func(args any) {
+	return eachCommandOf(data, []Kind{KindClose, KindRecover, KindEndTransaction, KindReserveOffsets}, func(args any) {
 		switch a := args.(type) {
 		case *Close:
 			g.Closed[a.Topic] = a.Name
@@ -46,8 +46,8 @@ func (g *LoggedGroup) NoteEntry(data []byte) error {
 			if a.Reconcile == nil { // the ids of earlier topics may have been given out again since
 				clear(g.Closed)
 			}
-		case *SkipOffsets:
-			g.noteSkipped(a)
+		case *ReserveOffsets:
+			g.noteReserved(a)
 		case *EndTransaction:
 			g.noteOutcome(a.Number, a.Outcome)
 		}
@@ -80,15 +80,13 @@ type RecoveryPlan struct {
 
 	groups  []LoggedGroup
 	kept    map[uint64]CatalogTopic     // by id
-	gaps    map[uint32][]Gap            // by group
+	gaps    map[uint32][]Reservation    // by group
 	closes  map[uint32][]Close          // by group
 	commits map[uint32][]EndTransaction // by group
 }
 
 // Commands returns the commands of a group's entry. Write the catalog's entry first: it holds every decision, so a recovery that
 // is repeated after a crash keeps the same topics and transactions.
-//
-// The gaps precede the Recover, because they stand for lost batches of the applier's old epoch.
 func (p *RecoveryPlan) Commands(group uint32, number int16, survivor int32) (commands []Command) {
 	for _, c := range p.closes[group] {
 		commands = append(commands, Control(KindClose, c))
@@ -118,7 +116,7 @@ func PlanRecovery(groups []LoggedGroup) *RecoveryPlan {
 		},
 		groups:  groups,
 		kept:    make(map[uint64]CatalogTopic),
-		gaps:    make(map[uint32][]Gap),
+		gaps:    make(map[uint32][]Reservation),
 		closes:  make(map[uint32][]Close),
 		commits: make(map[uint32][]EndTransaction),
 	}

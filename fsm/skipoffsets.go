@@ -2,6 +2,8 @@ package fsm
 
 import (
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm/partlog"
 )
 
 // gapsStateVersion is the snapshot format with Open.HasGap.
@@ -10,8 +12,8 @@ const gapsStateVersion = placesStateVersion + 14
 // maxGapFillers bounds the items that one partition gains by a command.
 const maxGapFillers = 1 << 16
 
-// SkipOffsets appends a gap to partitions: offsets that no record will ever have. A recovery writes it at any feature
-// level, because its node is the only member afterwards. From ReadoptLevel on, it also follows the Open of a topic that is adopted again.
+// SkipOffsets appends a gap to partitions: offsets that no record will ever have. It occurs only in the stored logs of release
+// 1.5.0, where it has the place of ReserveOffsets.
 type SkipOffsets struct {
 	Gaps []Gap `json:"gaps"`
 }
@@ -42,7 +44,7 @@ func (g *Group) skipOffsets(a *SkipOffsets, log gains) (r Result) {
 			continue
 		}
 		for range gap.Fillers {
-			log.append(p, p.End().PlaceGap(p.TP.Topic))
+			log.append(p, p.End().PlaceGap(p.TP.Topic, partlog.GapStep))
 		}
 		g.noteGap(p.TP.Topic)
 		r.Partitions = append(r.Partitions, p.TP)

@@ -80,8 +80,10 @@ func TestRecoveryReusesNoOffset(t *testing.T) {
 			if _, opened := had[tp]; !opened {
 				unopened++
 			}
-			if end != had[tp]+partlog.GapStep || end < lost.ends()[tp] {
-				t.Fatalf("seed %d: partition %s continues at %d; the survivor was at %d, and the lost nodes at %d", seed, tp, end, had[tp], lost.ends()[tp])
+			first := s.groups[s.catalog().Topics[tp.Topic].Groups[tp.Partition]].Partitions[tp].FirstNewOffset()
+			if end != had[tp] || first != end+testGap || first < lost.ends()[tp] {
+				t.Fatalf("seed %d: partition %s ends at %d, and continues at %d; the survivor was at %d, and the lost nodes at %d",
+					seed, tp, end, first, had[tp], lost.ends()[tp])
 			}
 		}
 	}
@@ -90,12 +92,14 @@ func TestRecoveryReusesNoOffset(t *testing.T) {
 	}
 }
 
+const testGap = 1000
+
 func (h *history) recoverWithGaps(groups uint32) {
 	plan := PlanRecovery(h.logged())
 	gaps := make(map[TP]int64)
 	for _, p := range plan.Partitions {
 		if !p.HasGap {
-			gaps[p.TP] = 1
+			gaps[p.TP] = testGap
 		}
 	}
 	plan.LeaveGaps(gaps)
@@ -106,6 +110,7 @@ func (h *history) recoverWithGaps(groups uint32) {
 	}
 }
 
+// Only the stored logs of 1.5.0 have such a Recover.
 func TestConsumersAtTheEndContinueAfterTheGap(t *testing.T) {
 	for end, want := range map[int64]int64{60: 1060, 100: 1100, 150: 100} { // the groups are at offset 100
 		m := groupsBeyondTheEnd(t)

@@ -20,7 +20,7 @@ import (
 //	4 bytes   "LSG" and the format version: 3; 4 if groups have placements; 4 plus the
 //	          feature level if the catalog has one; at least 8 if producers have expired,
 //	          9 if the group keeps spans, 11 if a partition knows transactions, 13 with share-partitions,
-//	          15 if it protects producers, and 18 if a topic has a gap
+//	          15 if it protects producers, 18 if a topic has a gap, and 19 with reserved offsets
 //	numbers   group, index, clock in ms, CatalogIndex, PartitionsVersion, recovery number
 //	byte      1 if the group keeps spans (from version 9 on), plus 2 if it protects producers (from version 15 on)
 //	count     topics, sorted by id: the newest Open as JSON
@@ -110,7 +110,9 @@ func (g *Group) Encode() []byte {
 // it may add fields to the catalog.
 func (g *Group) stateVersion() byte {
 	switch {
-	case g.hasGaps():
+	case g.hasReservations():
+		return reservedStateVersion
+	case (g.Catalog == nil || g.Catalog.FeatureLevel < FinalEndsLevel) && g.hasGaps():
 		return gapsStateVersion
 	case (g.Catalog == nil || g.Catalog.FeatureLevel < EvictionLevel) && g.ProtectsProducers:
 		return evictionStateVersion

@@ -19,7 +19,8 @@ import (
 //	flags: 1 if a producer was forgotten; 2 if producers have expired (from version 8 on),
 //	  followed by their highest id plus 1; 8 if there are late starts (from version 9 on),
 //	  followed by their count, and each one's producer and sequence; 16 if it knows
-//	  transactions (from version 11 on), which follow: see statetransactions.go
+//	  transactions (from version 11 on), which follow: see statetransactions.go; 32 if it has
+//	  reserved offsets (from version 19 on), followed by their end
 //	count of producers, the most recent first; each:
 //	  id, epoch, last sequence, clock minus last use, highest dropped offset plus 1
 //	  count of kept batches, the newest first; each:
@@ -56,11 +57,15 @@ func (p *Partition) appendTo(b []byte, nowMs int64) []byte {
 		before = c.Offset
 	}
 	flags := codec.Flag(p.forgotProducers) | codec.Flag(p.expiredBelow > 0)<<1 | codec.Flag(len(p.lateStarts) > 0)*lateStartsFlag | codec.Flag(p.transactions.any())*transactionsFlag
+	flags |= codec.Flag(p.ReservedEnd > 0) * reservedEndFlag
 	b = append(b, flags)
 	if p.expiredBelow > 0 {
 		b = binary.AppendUvarint(b, p.expiredBelow)
 	}
 	b = p.appendTransactions(p.appendLateStarts(b))
+	if p.ReservedEnd > 0 {
+		b = codec.AppendNumbers(b, p.ReservedEnd)
+	}
 	b = codec.AppendNumbers(b, int64(p.producers.len()))
 	for pr := range p.producers.newestFirst() {
 		b = pr.appendTo(b, p.NextOffset, nowMs)
@@ -124,7 +129,7 @@ func (r *stateReader) lastBatch(l *partlog.Header) bool {
 }
 
 func (r *stateReader) producers(p *Partition, nowMs int64) {
-	flags := r.Number("forgotten producers", 3|lateStartsFlag|transactionsFlag)
+	flags := r.Number("forgotten producers", 3|lateStartsFlag|transactionsFlag|reservedEndFlag)
 	if flags&4 != 0 {
 		r.Fail("%s has unknown flags", p.TP)
 	}
@@ -140,6 +145,9 @@ func (r *stateReader) producers(p *Partition, nowMs int64) {
 	}
 	if flags&transactionsFlag != 0 {
 		r.transactions(p)
+	}
+	if flags&reservedEndFlag != 0 {
+		r.reservedEnd(p)
 	}
 	n := r.Count("producers", minProducerSize)
 	if n > MaxProducers && !p.producers.protected {

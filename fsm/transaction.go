@@ -110,7 +110,7 @@ func (g *Group) appendInTransaction(a *appendInTransactionArgs, log gains) Resul
 	if t := p.transactions.byProducer[a.Producer]; t != nil && t.Number < a.Number {
 		p.writeMarker(t, partlog.Abort, log) // the marker is missing only after a quorum recovery
 	}
-	part := p.judge(b.Sender(), p.NextOffset, g.ClockMs)
+	part := p.judge(b.Sender(), p.FirstNewOffset(), g.ClockMs)
 	r.Verdict = part.Verdict
 	r.Code = part.Code
 	r.BaseOffset = part.BaseOffset
@@ -118,6 +118,7 @@ func (g *Group) appendInTransaction(a *appendInTransactionArgs, log gains) Resul
 		r.Count = b.Count()
 	}
 	if r.Verdict == Appended {
+		log.appendGap(p)
 		p.appendInTransaction(a.Transaction, b, log)
 	}
 	return r

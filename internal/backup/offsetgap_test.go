@@ -208,7 +208,7 @@ func TestRestoreOfASlowTopicEndsAboveARecovery(t *testing.T) {
 	s.point(oldFolder, 0, 1, 0)
 	s.point(oldFolder, 10, 1, 100)
 
-	recovered := 100 + fsm.GapLength(offsetgap.Bound(10, 90*time.Second))
+	recovered := 100 + offsetgap.Bound(10, 90*time.Second)
 	restored := s.firstNewOffsets(restore.Request{}, restore.Target{Now: second(700)})[0]
 	if used := recovered + 600*10; restored < used {
 		t.Errorf("the restore continues at offset %d, and the recovered cluster has used the offsets below %d", restored, used)

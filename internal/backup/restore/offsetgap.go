@@ -127,7 +127,7 @@ func (e oldEnd) bound() int64 { return e.offset + e.margin }
 // holds for a recovered cluster, whose gaps are rounded up.
 func estimateEnd(offset int64, rate float64, lost time.Duration) oldEnd {
 	lost = max(lost, 0)
-	growing := min(float64(fsm.GapLength(offsetgap.Min))+2*max(rate, 1)*lost.Seconds(), offsetgap.Max)
+	growing := min(offsetgap.Min+2*max(rate, 1)*lost.Seconds(), offsetgap.Max)
 	return oldEnd{offset: offset, margin: max(offsetgap.Bound(rate, lost), int64(growing)), lost: lost, rate: rate}
 }
 

@@ -19,14 +19,14 @@ func (c *Controller) closeReplaced(ctx context.Context, index uint64, t *fsm.Cat
 	return err
 }
 
-// skipUsedOffsets moves the new partitions past the offsets of the replaced topic, before clients can write to them.
+// skipUsedOffsets makes the new partitions reserve the offsets of the replaced topic, before clients can write to them.
 func (c *Controller) skipUsedOffsets(ctx context.Context, t *fsm.CatalogTopic) error {
 	if t.Replaces == nil {
 		return nil
 	}
-	gaps := t.GapsAfterAdoption()
-	_, err := c.inGroups(ctx, slices.Collect(maps.Keys(gaps)), fsm.KindSkipOffsets, func(group uint32) any {
-		return fsm.SkipOffsets{Gaps: gaps[group]}
+	gaps := t.ReservationsAfterAdoption()
+	_, err := c.inGroups(ctx, slices.Collect(maps.Keys(gaps)), fsm.KindReserveOffsets, func(group uint32) any {
+		return fsm.ReserveOffsets{Reservations: gaps[group]}
 	})
 	return err
 }

@@ -263,7 +263,7 @@ func (f *feeder) dispatchCommand(index uint64, r *fsm.Result) {
 		}
 	case r.Kind == fsm.KindConfig && r.Verdict == fsm.Done && r.Open != nil:
 		f.a.topics.NoteOpened(r.Open)
-	case r.Kind == fsm.KindSkipOffsets:
+	case r.Kind == fsm.KindReserveOffsets, r.Kind == fsm.KindSkipOffsets:
 		f.noteGaps(r.Partitions)
 	case r.Kind == fsm.KindClose && r.Verdict == fsm.Done:
 		for _, tp := range r.Partitions {
@@ -293,7 +293,7 @@ func (f *feeder) followCatalog(results []fsm.Result) {
 	}
 }
 
-// noteGaps tells the topic keeper of the fillers that follow, so that no client gets one. f.mu is held.
+// noteGaps tells the topic keeper of the fillers that will follow, so that no client gets one. f.mu is held.
 func (f *feeder) noteGaps(partitions []fsm.TP) {
 	for _, tp := range partitions {
 		if o := f.machine.Topics[tp.Topic]; o != nil {

@@ -115,13 +115,13 @@ type Topic struct {
 	Gaps []int64 `json:"gaps"` // by partition: the number of skipped offsets
 }
 
-// Describe returns the plan for the given gaps, each rounded up as the state machine will.
+// Describe returns the plan for the given gaps.
 func (r Recovery) Describe(gaps map[fsm.TP]int64) Plan {
 	var plan Plan
 	var work copytime.Work
 	topics := make(map[uint64]Topic)
 	for _, p := range r.Partitions {
-		gap := fsm.GapLength(gaps[p.TP])
+		gap := gaps[p.TP]
 		t := topics[p.TP.Topic]
 		topics[p.TP.Topic] = Topic{Name: p.Topic, Ends: append(t.Ends, p.End), Gaps: append(t.Gaps, gap)}
 		work.Fillers += gap

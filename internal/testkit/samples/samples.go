@@ -58,7 +58,7 @@ func End(number uint64, outcome partlog.Outcome, partitions ...fsm.TP) fsm.Comma
 }
 
 // EachKind runs a subtest for each committed kind, with commands that make a log in which the kind
-// stands last, and before and behind records. The fillers of a committed gap have a subtest of their own.
+// stands last, and before and behind records. The fillers of a committed gap have subtests of their own.
 func EachKind(t *testing.T, tp fsm.TP, test func(t *testing.T, kind partlog.Kind, cmds []fsm.Command)) {
 	for kind := range partlog.Kinds {
 		if !kind.Committed() {
@@ -75,6 +75,10 @@ func EachKind(t *testing.T, tp fsm.TP, test func(t *testing.T, kind partlog.Kind
 			test(t, kind, cmds)
 		})
 	}
+	t.Run("reserved gap", func(t *testing.T) {
+		reserve := fsm.Control(fsm.KindReserveOffsets, fsm.ReserveOffsets{Reservations: []fsm.Reservation{{TP: tp, To: partlog.GapStep + 1027}}})
+		test(t, partlog.Records, []fsm.Command{reserve, fsm.AppendCommand(tp, batch(t, -1, -1))})
+	})
 	t.Run("gap", func(t *testing.T) {
 		gap := fsm.Control(fsm.KindSkipOffsets, fsm.SkipOffsets{Gaps: []fsm.Gap{{TP: tp, Fillers: 2}}})
 		test(t, partlog.Records, []fsm.Command{gap, fsm.AppendCommand(tp, batch(t, -1, -1)), gap})

@@ -17,7 +17,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/fsm"
 	"lockstep/internal/node"
 	"lockstep/internal/replica/offsetgap"
 	"lockstep/internal/testkit/raftwire"
@@ -93,7 +92,7 @@ func (r *recoveryRound) stopAllButSurvivorsBroker() {
 }
 
 // leastGap is what a recovery skips in a partition with few records.
-var leastGap = fsm.GapLength(offsetgap.Min)
+const leastGap int64 = offsetgap.Min
 
 func (r *recoveryRound) runRecover() error {
 	_, err := node.Recover(r.survivor.host, r.survivor.config(), "test", r.log.Named("recover"), node.RecoverOptions{})

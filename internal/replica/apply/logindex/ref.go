@@ -57,7 +57,7 @@ func (r *Ref) Read(log Log) (it fsm.Item, err error) {
 		return it, nil
 	}
 
-	if gap := partlog.GapFiller(); r.at == 0 && r.Count == partlog.GapStep && r.headSum == headSum(gap) {
+	if gap := r.gapFiller(); gap != nil {
 		it.Batch = gap
 		return it, nil
 	}
@@ -71,6 +71,18 @@ func (r *Ref) Read(log Log) (it fsm.Item, err error) {
 
 	it.Batch, err = r.fromWholeEntry(log)
 	return it, err
+}
+
+// gapFiller returns the item's batch if it is a filler of a gap, and otherwise nil.
+func (r *Ref) gapFiller() kafkawire.Batch {
+	if r.at > 0 {
+		return nil
+	}
+	gap := partlog.GapFiller(r.Count)
+	if gap == nil || headSum(gap) != r.headSum {
+		return nil
+	}
+	return gap
 }
 
 // fromWholeEntry reads and checks the whole entry, so that the log can tell a trimmed entry from a damaged one.
