@@ -17,6 +17,14 @@ func (c Codecs) With(codec int8) Codecs { return c | 1<<codec }
 // Has reports whether a codec is in the set.
 func (c Codecs) Has(codec int8) bool { return c&(1<<codec) != 0 }
 
+// substitute returns the codec that takes the place of those in the set. Every client can read gzip.
+func (c Codecs) substitute() int8 {
+	if c.Has(codecGzip) {
+		return codecNone
+	}
+	return codecGzip
+}
+
 // Names lists the codecs as compression.type names them.
 func (c Codecs) Names() (names []string) {
 	for _, codec := range Compressing() {

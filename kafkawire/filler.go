@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"math/bits"
 	"sort"
-	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -129,19 +128,6 @@ const (
 	farRecords   = 8192 // at this distance only byte 5 differs, from record 16384 on
 	rawBlock     = 64 << 10
 )
-
-var fullFillerShape = fillerShape{count: MaxFillerCount, baseTimestampMs: fillerTimestampMs}
-
-// The compressed records of a full filler, which is what most of a long gap consists of.
-var fullFiller = sync.OnceValue(fullFillerShape.encodeFrame)
-
-// frame returns the compressed records.
-func (s fillerShape) frame() []byte {
-	if s == fullFillerShape {
-		return fullFiller()
-	}
-	return s.encodeFrame()
-}
 
 func (s fillerShape) encodeFrame() []byte {
 	f := fillerLayout{body: s.records(), count: s.count}

@@ -1,9 +1,6 @@
 package kafkawire
 
-import (
-	"bytes"
-	"sync"
-)
+import "bytes"
 
 // A recovery from a lost quorum skips the offsets that the lost records may have had. It fills this gap with fillers that are part
 // of the committed log: every broker has the same ones, and the log's hash covers them. Clients see neither kind of filler, but
@@ -21,12 +18,10 @@ func AppendGapFiller(dst []byte, count int32, producerID int64, epoch int16, bas
 // IsGapFiller reports whether a batch from a broker is a filler of a committed gap.
 func (b Batch) IsGapFiller() bool { return b.BaseTimestamp() == gapBaseTimestampMs && b.IsFiller() }
 
-var fullGapFrame = sync.OnceValue(fillerShape{count: MaxFillerCount, baseTimestampMs: gapBaseTimestampMs}.encodeFrame)
-
 // isFullGapFiller recognizes the records that gaps consist of, without decompressing them.
 func (b Batch) isFullGapFiller() bool {
 	if b.Count() != MaxFillerCount || b.BaseTimestamp() != gapBaseTimestampMs || b.Codec() != codecZstd {
 		return false
 	}
-	return bytes.Equal(b[BatchHeaderLen:], fullGapFrame())
+	return bytes.Equal(b[BatchHeaderLen:], fillerShape{count: MaxFillerCount, baseTimestampMs: gapBaseTimestampMs}.frame())
 }

@@ -81,13 +81,10 @@ func (lim *Limits) storedCodec(b Batch) (codec int8, level int) {
 	if lim.Compression.Set {
 		codec, level = lim.Compression.Codec, lim.Compression.Level
 	}
-	switch {
-	case !lim.Refused.Has(codec):
-		return codec, level
-	case !lim.Refused.Has(codecGzip): // every client can read it
-		return codecGzip, DefaultLevel
+	if lim.Refused.Has(codec) {
+		return lim.Refused.substitute(), DefaultLevel
 	}
-	return codecNone, DefaultLevel
+	return codec, level
 }
 
 // maxStoredBytes returns how large a batch may become.

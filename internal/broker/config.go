@@ -7,6 +7,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/twmb/franz-go/pkg/sasl"
+
+	"lockstep/kafkawire"
 )
 
 // Facts about Apache Kafka 4.2.0 (KRaft, one node) that this package relies on:
@@ -59,6 +61,8 @@ type Config struct {
 	// ProbeInterval and ProbeTimeout are for Health. Defaults 1 s and 2 s.
 	ProbeInterval time.Duration
 	ProbeTimeout  time.Duration
+	// RefusedCodecs returns the compression codecs that the broker rejects. Fillers are sent in another one. Default: none.
+	RefusedCodecs func() kafkawire.Codecs
 	// Logger gets the events that are not returned as errors. Default: none.
 	Logger hclog.Logger
 }
@@ -80,6 +84,9 @@ func (c Config) WithDefaults() Config {
 	c.MaxInFlightRequests = cmp.Or(c.MaxInFlightRequests, 5)
 	c.MaxRequestBytes = cmp.Or(c.MaxRequestBytes, 1<<20)
 	c.Linger = cmp.Or(c.Linger, 50*time.Millisecond)
+	if c.RefusedCodecs == nil {
+		c.RefusedCodecs = func() kafkawire.Codecs { return 0 }
+	}
 	if c.Logger == nil {
 		c.Logger = hclog.NewNullLogger()
 	}

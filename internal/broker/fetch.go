@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/sys/coalesce"
+	"lockstep/kafkawire"
 )
 
 // Every partition reads its first and its last batch when it connects, and retention reads the first at each check. Such small
@@ -70,6 +71,7 @@ func (f fetchedPartitions) of(key partitionKey) (fetched, error) {
 	if p.ErrorCode == kerr.OffsetOutOfRange.Code {
 		err = fmt.Errorf("%w: %w", ErrNoBatch, err)
 	}
+	p.RecordBatches = kafkawire.FillersAsMade(p.RecordBatches)
 	return p, err
 }
 

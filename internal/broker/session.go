@@ -136,6 +136,9 @@ func newSession(cfg *Config, c *conn) (*Session, error) {
 // Append queues one batch or marker without blocking and calls done exactly once. If the session
 // is lost already, another goroutine calls done later, with ErrNotSent.
 func (s *Session) Append(a Append, done func(Result)) {
+	if kafkawire.Batch(a.Head[:]).MayBeFiller() {
+		a.Head, a.Body = kafkawire.FillerFor(s.cfg.RefusedCodecs(), a.Head, a.Body)
+	}
 	p := pending{
 		tp:   topicPartition{a.Topic, a.Partition},
 		head: a.Head,

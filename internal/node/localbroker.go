@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,6 +18,7 @@ import (
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/sys/watch"
+	"lockstep/kafkawire"
 	"lockstep/proxy/server"
 )
 
@@ -78,7 +80,9 @@ type brokerFeatures struct {
 }
 
 func newLocalBroker(cfg broker.Config) *localBroker {
-	b := &localBroker{Admin: broker.NewAdmin(cfg), Reader: broker.NewReader(cfg), cfg: cfg, space: broker.NewAdmin(cfg), scans: broker.NewReaders(cfg, scanReaders),
+	var b *localBroker
+	cfg.RefusedCodecs = func() kafkawire.Codecs { return kafkawire.ParseCodecs(strings.Join(b.refusedCodecs(), ",")) }
+	b = &localBroker{Admin: broker.NewAdmin(cfg), Reader: broker.NewReader(cfg), cfg: cfg, space: broker.NewAdmin(cfg), scans: broker.NewReaders(cfg, scanReaders),
 		shares: broker.NewReaders(cfg, shareReaders), logConnections: newLogConnections(cfg), examiner: examine.New(cfg, examine.ByNode), log: cfg.Logger}
 	b.auth.listings = broker.NewAdmin(cfg)
 	b.auth.topics = newTopicList(b.auth.listings.Topics)

@@ -104,7 +104,7 @@ func newNode(c core) (Process, error) {
 	}
 
 	n.replicas.segments, err = staging.Open(context.Background(), staging.Config{Enabled: cfg.Recovery.WriteSegments, DataDir: cfg.DataDir,
-		LogDirs: cfg.Broker.LogDirs, Broker: n.broker, Health: n.broker.health, Logger: log.Named("segments")})
+		LogDirs: cfg.Broker.LogDirs, Broker: n.broker, Health: n.broker.health, RefusedCodecs: n.broker.cfg.RefusedCodecs, Logger: log.Named("segments")})
 	if err != nil {
 		return nil, err
 	}

@@ -62,6 +62,9 @@ type Config struct {
 	Broker  Broker
 	Health  Health // nil: the broker is always up
 	Logger  hclog.Logger
+
+	// RefusedCodecs is broker.Config.RefusedCodecs, and may be nil. The broker's cleaner must be able to read the files.
+	RefusedCodecs func() kafkawire.Codecs
 }
 
 // Area manages the staged files of all topics. It is safe for concurrent use. A nil Area behaves like a disabled one, except that

@@ -98,6 +98,9 @@ func (l *Log) StartAt(offset int64) error {
 
 // Append adds a batch at an offset that is not below End. It keeps no reference to body.
 func (l *Log) Append(base int64, head [kafkawire.BatchHeaderLen]byte, body []byte) error {
+	if refused := l.topic.area.cfg.RefusedCodecs; refused != nil {
+		head, body = kafkawire.FillerFor(refused(), head, body)
+	}
 	segment.Place(head[:], base)
 	err := l.change(func() error { return l.append(head[:], body) })
 	l.topic.hit(failpoint.SegmentsAppended)

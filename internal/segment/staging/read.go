@@ -94,5 +94,5 @@ func (l *Log) read(s stagedSegment, position, from, to, maxBytes int64) (batches
 
 	batches = make([]byte, end-position)
 	_, err = f.ReadAt(batches, position)
-	return batches, err
+	return kafkawire.FillersAsMade(batches), err
 }
