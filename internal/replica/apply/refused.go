@@ -34,7 +34,7 @@ type Refusal struct {
 	Code     int16 // Kafka error code
 	Message  string
 	Since    time.Time
-	Certain  bool // the batch may have been acknowledged, so it is never truncated
+	Certain  bool // the batch may have been acknowledged, or is part of a gap, so it is never truncated
 }
 
 func (r *Refusal) String() string {
@@ -59,7 +59,7 @@ func (r *Refusal) Unexplained() bool { return r.Code == kerr.UnknownServerError.
 func (p *pipe) holdRefused(ref *appendError) {
 	l := p.l
 	it := p.pending[0]
-	certain := it.IsCertain()
+	certain := it.IsCertain() || it.Batch.IsGapFiller() // a truncation would give the gap's offsets to records
 	l.mu.Lock()
 	certain = certain || it.Base < l.progress.promised // its bytes may have been damaged in memory since
 	if l.history.truncations.Removed(&it) {            // truncated before the response came
@@ -93,7 +93,7 @@ func (p *pipe) holdRefused(ref *appendError) {
 func (l *lane) logRefusal(offset int64, ref *appendError, certain bool) {
 	args := []any{"topic", l.name, "partition", l.tp.Partition, "group", l.f.id, "offset", offset, "code", ref.code, "message", ref.message}
 	if certain {
-		l.a.log.Error("the broker permanently refuses a committed batch: it may have been acknowledged, so it is kept, and this node does not serve the partition",
+		l.a.log.Error("the broker permanently refuses a committed batch: it may have been acknowledged, or is part of a gap, so it is kept, and this node does not serve the partition",
 			append(args, "next", "find the cause in Kafka's log; lockstep status shows whether the other brokers refuse it too")...)
 		return
 	}

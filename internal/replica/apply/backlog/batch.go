@@ -98,8 +98,15 @@ func (it *Item) Step() int {
 	return 2 * int(it.Writer().Turn)
 }
 
-func (it *Item) Size() int64 { return int64(len(it.Batch)) }
-func (it *Item) Load() Load  { return Load{it.Size(), 1, int64(it.Pinned)} }
+// Size returns the bytes that the item keeps in memory. The fillers of gaps share their records.
+func (it *Item) Size() int64 {
+	if it.IsGap() {
+		return kafkawire.BatchHeaderLen
+	}
+	return int64(len(it.Batch))
+}
+
+func (it *Item) Load() Load { return Load{it.Size(), 1, int64(it.Pinned)} }
 
 // WireBytes returns the batch as the broker gets it, with its producer fields set, in one new slice.
 func (it *Item) WireBytes(topic uint64) []byte {
