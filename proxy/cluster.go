@@ -68,6 +68,13 @@ type Cluster interface {
 	// log. The local broker may still have records below it.
 	LogStart(partition TopicPartition) int64
 
+	// ReservedEnd returns the offset below which a partition gives no offset to a new record, or 0. It exceeds the log end offset
+	// from a recovery or a restore until the next record. Consumers may have positions up to it.
+	ReservedEnd(partition TopicPartition) int64
+
+	// BrokerEnd returns an offset that the local broker's log of a served partition has reached.
+	BrokerEnd(partition TopicPartition) (end int64, known bool)
+
 	// TopicHere waits until the local broker has created the topic, or is not expected to soon, or ctx ends. View may show a new
 	// topic before the broker has it.
 	TopicHere(ctx context.Context, topic *Topic)

@@ -96,3 +96,22 @@ func (rq *Requests) EndOffset(ctx context.Context, topic *proxy.Topic, partition
 	}
 	return end, nil
 }
+
+// ReservedEnd implements proxy.Cluster.
+func (rq *Requests) ReservedEnd(p proxy.TopicPartition) (end int64) {
+	g := rq.view.GroupOf(p.Topic, p.Partition)
+	if g == nil {
+		return 0
+	}
+	g.Read(func(s *fsm.Group) {
+		if partition := s.Partitions[fsm.TP(p)]; partition != nil {
+			end = partition.ReservedEnd
+		}
+	})
+	return end
+}
+
+// BrokerEnd implements proxy.Cluster.
+func (rq *Requests) BrokerEnd(p proxy.TopicPartition) (end int64, known bool) {
+	return rq.applier.Served(fsm.TP(p))
+}

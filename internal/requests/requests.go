@@ -59,6 +59,7 @@ type Config struct {
 // Applier reports when the local broker has committed records ("visible") or a new log start offset ("started").
 type Applier interface {
 	Ready(tp fsm.TP, required int64) bool
+	Served(tp fsm.TP) (end int64, serves bool)
 	WhenVisible(tp fsm.TP, end int64, fn func(error))
 	WhenBatchVisible(tp fsm.TP, end int64, at fsm.LogPosition, fn func(error))
 	WhenStarted(tp fsm.TP, offset int64, fn func(error))

@@ -50,13 +50,14 @@ type fakePeers struct {
 
 // fakeReads decides who may serve reads.
 type fakeReads struct {
-	lag     fakeLag
-	deposed map[uint64]bool // topics whose leadership no majority confirms
-	noLease bool
-	asked   []proxy.TopicPartition                                       // of Confirmed
-	nearest func(rack string, partitions []proxy.TopicPartition) []int32 // ReadReplicas; nil: none
-	starts  map[proxy.TopicPartition]int64                               // committed log starts
-	follows map[proxy.TopicPartition]bool                                // what is left out, not
+	lag      fakeLag
+	deposed  map[uint64]bool // topics whose leadership no majority confirms
+	noLease  bool
+	asked    []proxy.TopicPartition                                       // of Confirmed
+	nearest  func(rack string, partitions []proxy.TopicPartition) []int32 // ReadReplicas; nil: none
+	starts   map[proxy.TopicPartition]int64                               // committed log starts
+	reserved map[proxy.TopicPartition]int64                               // ReservedEnd
+	follows  map[proxy.TopicPartition]bool                                // what is left out, not
 
 	checks        int // round trips of Confirmed and UpToDate
 	lastCheck     proxy.LastCheck
@@ -311,6 +312,22 @@ func (c *fakeCluster) LogStart(p proxy.TopicPartition) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.reads.starts[p]
+}
+
+func (c *fakeCluster) ReservedEnd(p proxy.TopicPartition) int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.reads.reserved[p]
+}
+
+func (c *fakeCluster) BrokerEnd(p proxy.TopicPartition) (int64, bool) {
+	for _, t := range c.View().Topics {
+		if t.ID == p.Topic {
+			end, err := listOffset(c.upstream, t.Name, p.Partition, -1)
+			return end, err == nil
+		}
+	}
+	return 0, false
 }
 
 func (c *fakeCluster) ProducerID(context.Context) (int64, error) {

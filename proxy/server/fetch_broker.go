@@ -29,7 +29,7 @@ func (f *fetchState) askBroker() error {
 	}
 
 	f.partial = f.named.unknown != nil || f.parts.any((*fetchPart).unserved)
-	if f.partial || f.parts.any((*fetchPart).skipsGap) {
+	if f.partial || f.parts.any((*fetchPart).isMoved) {
 		if responseIsDue(f.named, f.parts) {
 			f.req.MaxWaitMs = 0
 		}
@@ -61,7 +61,7 @@ func awaitBroker(r *request, wait time.Duration, parts fetchParts) {
 	}
 }
 
-// leaveOutUnserved reduces the request to the partitions that the broker serves, at the offsets behind their known gaps.
+// leaveOutUnserved reduces the request to the partitions that the broker serves, each at its fetchPart.offset.
 func leaveOutUnserved(r *request, version int16, maxWaitMs int32, parts fetchParts) error {
 	decoded, err := kafkawire.ParseRequest(kafkawire.RequestHeader{Key: r.Key, Version: version}, r.Body)
 	if err != nil {

@@ -51,7 +51,7 @@ func (p *fetchPart) withinLimit(records []byte) []byte {
 // passedOver reports whether a partition may be empty only because its next batch is a merged one above its limit. room is the
 // unused part of the request's max_bytes.
 func (f *fetchState) passedOver(p *fetchPart, records []byte, e ends, room int) bool {
-	if len(f.parts) == 1 || p == nil || !p.served() {
+	if len(f.parts) == 1 || p == nil || !p.served() || p.awaitsGap() {
 		return false
 	}
 	if !p.hasSmallLimit() || p.limit > room {

@@ -49,7 +49,7 @@ const endOffsetTimeout = 5 * time.Second
 // reset its position, so it must be true of the cluster and not only of one broker:
 //
 //   - Below the log start offset the records are deleted: the error is true.
-//   - Up to the cluster's log end offset the broker only lags: the client retries after OFFSET_NOT_AVAILABLE.
+//   - Up to the cluster's log end offset, or the end of the reserved offsets, the broker only lags: the client retries after OFFSET_NOT_AVAILABLE.
 //   - Beyond that the error is true once a majority confirms this leader. A follower cannot know: it may lag.
 //
 // start is the broker's log start offset if this node serves as a follower, else -1.
@@ -70,7 +70,7 @@ func (f *fetchState) outOfRange(p *fetchPart) (code int16, start int64) {
 		return kerr.OffsetOutOfRange.Code, first
 	case p.offset < first:
 		return kerr.OffsetOutOfRange.Code, -1
-	case p.followed:
+	case p.followed, p.offset <= p.reservedEnd:
 		return kerr.OffsetNotAvailable.Code, -1
 	}
 	end, err := f.r.Cluster.EndOffset(ctx, p.topic, p.partition, false)

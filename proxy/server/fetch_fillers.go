@@ -27,9 +27,11 @@ func (r *request) readsNoEmptyBatch() bool { return r.Version <= lastFetchOfKafk
 
 // mayHaveFillers reports whether the local broker's log of a partition may have fillers: batches that only use up
 // offsets. Copies of compacted logs do, and copies of logs that were adopted with transactions. Other logs have them only
-// below their log start offset.
+// below their log start offset, or in a committed gap.
+//
+// The settings may lag behind the state machine, and a gap may arrive during a long poll. Reserved offsets therefore count by themselves.
 func (r *request) mayHaveFillers(p *fetchPart) bool {
-	return p.topic != nil && r.Settings.MayHaveFillers(p.topic)
+	return p.reservedEnd > 0 || p.topic != nil && r.Settings.MayHaveFillers(p.topic)
 }
 
 // mayHaveFillers skips the lookup if no topic of the request had fillers when it arrived. p may be nil.
@@ -48,6 +50,10 @@ func (f *fetchState) hideFillers(resp *kmsg.FetchResponse) {
 			p := &t.Partitions[i]
 			asked := f.find(t.Topic, p.Partition)
 			if !f.mayHaveFillers(asked) {
+				continue
+			}
+			if asked.awaitsGap() {
+				asked.showAsEnd(p)
 				continue
 			}
 			next := f.removeFillers(p)

@@ -18,11 +18,13 @@ type fetchPart struct {
 	topic     *proxy.Topic // as the View had it; nil if it did not
 	partition int32
 	offset    int64 // at which the broker is asked
-	skipped   int64 // offsets between the client's and offset; see skipKnownGaps
+	skipped   int64 // offset minus the client's; see skipKnownGaps and awaitReservedOffsets
 	maxBytes  int32 // as the client has asked
 	limit     int   // bytes of records, by the partition's limit and the request's
 	start     int64 // committed log start offset, if it is served here
 	code      int16 // why this node does not serve it, 0 if it does
+
+	reservedEnd int64 // see proxy.Cluster.ReservedEnd
 
 	followed bool   // served, and led by another node
 	replica  int32  // the preferred read replica, 0 if none
@@ -37,7 +39,8 @@ func (p *fetchPart) unserved() bool { return !p.served() }
 
 func (p *fetchPart) hasError() bool { return p.code != 0 }
 
-func (p *fetchPart) skipsGap() bool { return p.skipped > 0 }
+// isMoved reports whether the broker is asked at another offset than the client's.
+func (p *fetchPart) isMoved() bool { return p.skipped != 0 }
 
 // hasSmallLimit reports whether a merged batch may exceed the partition's limit.
 func (p *fetchPart) hasSmallLimit() bool { return p.limit < kafkawire.MaxMergedBytes }
@@ -124,6 +127,9 @@ func locateParts(r *request, named namedTopics, parts fetchParts) (*proxy.View, 
 		for i := range parts {
 			p := &parts[i]
 			p.topic, p.code = lookUpPart(view, named, p)
+			if p.topic.Has(p.partition) {
+				p.reservedEnd = r.Cluster.ReservedEnd(p.topic.At(p.partition))
+			}
 			traits.epochs = traits.epochs || p.batchEpoch() > 0
 			traits.compacted = traits.compacted || r.mayHaveFillers(p)
 		}

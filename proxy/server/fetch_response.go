@@ -107,7 +107,7 @@ func (f *fetchState) patchResponse(raw []byte) (a patchedResponse, err error) {
 	if err != nil {
 		return a, err
 	}
-	a.reencode = f.partial || !f.sameEncoding()
+	a.reencode = f.partial || !f.sameEncoding() || f.compacted && f.parts.any((*fetchPart).awaitsGap)
 	room := int(f.req.MaxBytes) - len(body)
 	resp, err := kafkawire.WalkFetchResponse(f.version, body, func(p *kafkawire.FetchResponsePartition) {
 		f.patchRecords(p, room, &a)

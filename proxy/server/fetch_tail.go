@@ -96,7 +96,7 @@ func (f *fetchState) mayUseMemory() bool {
 	switch {
 	case f.named.unknown != nil, f.followed:
 		return false
-	case f.parts.any((*fetchPart).unserved), f.parts.any((*fetchPart).skipsGap):
+	case f.parts.any((*fetchPart).unserved), f.parts.any((*fetchPart).isMoved):
 		return false
 	case all.read > all.written.Get()+2: // a client that reads no responses must not make the node hold many
 		return false

@@ -17,8 +17,8 @@ import (
 // OffsetForLeaderEpoch 2 to 4.
 //
 // A client asks where the log of an epoch ended, to see whether its position was truncated. Only a recovery or a restore
-// removes committed records from the end, so the response has the log end offset. It must not be a deposed leader's: a consumer
-// that is told of an older end goes back there, and reads records twice. Deviation from Kafka: no current leader epoch is
+// removes committed records from the end, and they reserve those offsets. So the response has the offset of the next record.
+// It must not be a deposed leader's: a consumer that is told of an older end goes back there, and reads records twice. Deviation from Kafka: no current leader epoch is
 // fenced; replica ids are refused.
 func (s *Server) offsetForLeaderEpoch(r *client.Request, req *kmsg.OffsetForLeaderEpochRequest) (kmsg.Response, error) {
 	v := r.ViewServing(r.Cluster.View, client.PartitionsOf(req))
@@ -59,6 +59,7 @@ func (s *Server) offsetForLeaderEpoch(r *client.Request, req *kmsg.OffsetForLead
 				p.ErrorCode = kerr.NotLeaderForPartition.Code
 				continue
 			}
+			end = max(end, r.Cluster.ReservedEnd(topic.At(asked.Partition)))
 			p.LeaderEpoch, p.EndOffset = endOfEpoch(r, topic, asked, end)
 		}
 	}

@@ -33,6 +33,7 @@ func (a *noApplier) Missing(group uint32, due uint64) (partitions []fsm.TP, all 
 
 func (a *noApplier) Changes() *watch.Index        { return &a.changes }
 func (*noApplier) Ready(fsm.TP, int64) bool       { return false }
+func (*noApplier) Served(fsm.TP) (int64, bool)    { return 0, false }
 func (*noApplier) BoundTopics(int) []topics.Bound { return nil }
 
 func (*noApplier) NoteFollowerRead(fsm.TP)          {}

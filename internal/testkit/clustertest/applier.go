@@ -84,6 +84,14 @@ func (a *FakeApplier) Ready(tp fsm.TP, required int64) bool {
 	return !a.Unready[tp] && (!short || required <= end)
 }
 
+// Served knows only the log ends that a test has set.
+func (a *FakeApplier) Served(tp fsm.TP) (end int64, serves bool) {
+	a.Mu.Lock()
+	defer a.Mu.Unlock()
+	end, known := a.Ends[tp]
+	return end, known && !a.Unready[tp]
+}
+
 func (a *FakeApplier) WhenVisible(_ fsm.TP, _ int64, fn func(error)) {
 	a.Mu.Lock()
 	if a.Stalled {

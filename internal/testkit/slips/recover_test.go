@@ -185,6 +185,7 @@ func (r *recoveryRound) recoverSurvivor() {
 	r.apps.noteRecovery(m)
 	m.startNode()
 	r.awaitApplications("the recovered node is healthy", func() bool { return m.node.Status().Healthy })
+	r.checkLogEnds()
 	r.net.Cut(writersHost, m.id, -1)
 }
 

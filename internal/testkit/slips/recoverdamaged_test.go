@@ -18,7 +18,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/node"
-	"lockstep/internal/replica/offsetgap"
 	"lockstep/internal/testkit/raftwire"
 	"lockstep/internal/testkit/simnet"
 	"lockstep/internal/testkit/testdir"
@@ -91,9 +90,6 @@ func (r *recoveryRound) stopAllButSurvivorsBroker() {
 	r.setLag(nil)
 }
 
-// leastGap is what a recovery skips in a partition with few records.
-const leastGap int64 = offsetgap.Min
-
 func (r *recoveryRound) runRecover() error {
 	_, err := node.Recover(r.survivor.host, r.survivor.config(), "test", r.log.Named("recover"), node.RecoverOptions{})
 	return err
@@ -121,7 +117,7 @@ func TestRecoverBesideAnOfflinePartition(t *testing.T) {
 
 		r.must(r.runRecover())
 		m.startNode()
-		r.awaitApplications("the healthy topic has its marker", func() bool { return r.endsAt("healthy", leastGap+2) })
+		r.awaitApplications("the healthy topic has its marker", func() bool { return r.endsAt("healthy", 2) })
 		r.awaitApplications("a transactional producer can start", func() bool {
 			resp, err := ask[*kmsg.InitProducerIDResponse](m, kafkaPort, &kmsg.InitProducerIDRequest{Version: 1, TransactionalID: new("new"), TransactionTimeoutMillis: 10000})
 			return err == nil && resp.ErrorCode == 0
@@ -151,7 +147,7 @@ func TestRecoverCompletesACommit(t *testing.T) {
 				r.survivor.startNode()
 				r.awaitApplications("the recovered node is healthy", func() bool { return r.survivor.node.Status().Healthy })
 				for _, name := range topics {
-					r.awaitApplications("topic "+name+" has its marker", func() bool { return r.endsAt(name, leastGap+2) })
+					r.awaitApplications("topic "+name+" has its marker", func() bool { return r.endsAt(name, 2) })
 				}
 
 				reader, done := r.apps.newClient(r.apps.writing, kgo.SeedBrokers(r.survivor.address(kafkaPort)), kgo.ConsumeTopics(topics...),
