@@ -23,7 +23,7 @@ const examinedEvery = 100 * time.Millisecond
 type partition struct {
 	tp        fsm.TP
 	committed *fsm.Partition // a copy
-	hasGap    bool           // the committed log may end with a gap, in which consumers have their positions
+	hasGap    bool           // the committed log may have a gap, written or reserved, in which consumers have their positions
 
 	end          int64 // of the broker's log
 	intact       int64 // the broker has the committed log below this offset
@@ -50,7 +50,7 @@ func (p partition) loss() (l Loss, lost bool) {
 // needsGap reports whether new records would otherwise get offsets that clients have seen.
 func (p partition) needsGap() bool {
 	if p.hasGap {
-		return p.end < p.committed.NextOffset
+		return p.end < p.committed.FirstNewOffset()
 	}
 	return p.end < p.acknowledged
 }

@@ -79,3 +79,10 @@ func TestDeletedRecordsStayHidden(t *testing.T) {
 		t.Errorf("got %+v", log)
 	}
 }
+
+func TestReservedOffsetsStayReserved(t *testing.T) {
+	p := partition{intact: 5, end: 5, acknowledged: 5, hasGap: true, committed: &fsm.Partition{NextOffset: 5, ReservedEnd: 1000}}
+	if !p.needsGap() {
+		t.Error("the topic that takes the place of this one would use the reserved offsets")
+	}
+}

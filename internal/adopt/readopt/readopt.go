@@ -214,7 +214,7 @@ func (j *job) command(ctx context.Context, content *foreigntopics.Content, parti
 	for _, p := range partitions {
 		shares = append(shares, j.shareOffsets(p.tp)...)
 		if p.needsGap() {
-			replaces.UsedBelow[p.tp.Partition] = p.committed.NextOffset
+			replaces.UsedBelow[p.tp.Partition] = p.committed.FirstNewOffset()
 		}
 		n := int(p.tp.Partition)
 		if n >= len(content.Partitions) {
