@@ -51,7 +51,8 @@ func takeSample(g *raftnode.Group, term uint64) sample {
 		s.produced = make(map[fsm.TP]int64, len(state.Partitions))
 		for tp, p := range state.Partitions {
 			if topic := state.Topics[tp.Topic]; topic != nil {
-				s.produced[tp] = p.NextOffset - topic.AdoptedEnd(tp.Partition)
+				// Neither an adopted log nor a gap is traffic.
+				s.produced[tp] = p.FirstNewOffset() - max(topic.AdoptedEnd(tp.Partition), p.ReservedEnd)
 			}
 		}
 	})
