@@ -81,14 +81,3 @@ func (c *Catalog) setWaiting(names []string) {
 		}
 	}
 }
-
-// skipProducerID makes sure that an existing client's producer id is never allocated again. Only ids from an earlier Lockstep
-// cluster come near the catalog's range.
-func (c *Catalog) skipProducerID(id int64) {
-	if id >= c.counters.nextProducer && id < 1<<60 {
-		c.counters.nextProducer = id + 1
-	}
-}
-
-// NextProducer returns the lowest producer id that was not given out.
-func (c *Catalog) NextProducer() int64 { return c.counters.nextProducer }

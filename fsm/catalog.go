@@ -204,11 +204,6 @@ type RegisterNode struct {
 	Node CatalogNode `json:"node"`
 }
 
-// AllocateProducers reserves a block of producer ids.
-type AllocateProducers struct {
-	Count int64 `json:"count"`
-}
-
 // TopicByName returns the topic with that name, nil if there is none.
 func (c *Catalog) TopicByName(name string) *CatalogTopic {
 	id, ok := c.names.ids[name]
@@ -285,16 +280,6 @@ func (c *Catalog) apply(index uint64, clockMs int64, args any) Result {
 		c.Version = index
 	}
 	return r
-}
-
-func (c *Catalog) allocateProducers(a *AllocateProducers) Result {
-	if a.Count < 1 || a.Count > 1_000_000 {
-		return rejected(kerr.InvalidRequest.Code, "a block has 1 to 1000000 producer ids")
-	}
-
-	first := c.counters.nextProducer
-	c.counters.nextProducer += a.Count
-	return Result{FirstProducerID: first}
 }
 
 func rejected(code int16, format string, args ...any) Result {

@@ -12,7 +12,7 @@ func TestRecoveryDoesNotRepeatAnAdoption(t *testing.T) {
 	h.submit(CatalogGroup, Control(KindAlterTopicConfig, AlterTopicConfig{id, 1, map[string]string{"retention.ms": "1"}}))
 	h.submit(CatalogGroup, Control(KindTopicConfigured, TopicConfigured{id, 2})) // the topic's group has missed the change
 
-	if changed := PlanRecovery(h.logged()).Catalog.Changed; len(changed) != 1 || changed[0].Adopted != nil || changed[0].KnownAs != nil {
+	if changed := PlanRecovery(h.logged(), 0).Catalog.Changed; len(changed) != 1 || changed[0].Adopted != nil || changed[0].KnownAs != nil {
 		t.Errorf("the entry changes %+v", changed)
 	}
 	h.recover(historyGroups)
@@ -23,7 +23,7 @@ func TestRecoveryDoesNotRepeatAnAdoption(t *testing.T) {
 
 // The catalog has the reservation and the buffered offsets, and lacks only AdoptTopic.
 func TestRecoveryCompletesAnAdoption(t *testing.T) {
-	const earlier = ClientProducerBase + skippedProducers // a producer of an earlier cluster that was recovered once
+	const earlier = ClientProducerBase + 1<<34 // a producer of an earlier cluster, ahead of the clock
 	for name, wroteSince := range map[string]bool{"producer in the adopted log": false, "producer that has written since": true} {
 		t.Run(name, func(t *testing.T) {
 			h := newHistory(t)

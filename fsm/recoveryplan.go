@@ -12,12 +12,8 @@ import (
 //
 // Clients have also seen ids that none of the logs has. The recovery skips more ids than the lost entries can have given out.
 
-const (
-	// skippedProducers is four times what a restore skips, because the lost entries may have held a restore.
-	skippedProducers = 1 << 34
-	// skippedTopics keeps the ids of all 32,767 possible recoveries below those that partlog recognises in a producer id.
-	skippedTopics = 1 << 24
-)
+// skippedTopics keeps the ids of all 32,767 possible recoveries below those that partlog recognises in a producer id.
+const skippedTopics = 1 << 24
 
 // LoggedGroup is a Raft group as the log of a stopped node has it.
 type LoggedGroup struct {
@@ -104,13 +100,13 @@ func (p *RecoveryPlan) Commands(group uint32, number int16, survivor int32) (com
 	return commands
 }
 
-// PlanRecovery compares the Raft groups of a survivor, which are listed by id.
-func PlanRecovery(groups []LoggedGroup) *RecoveryPlan {
+// PlanRecovery compares the Raft groups of a survivor, which are listed by id. unixMicro is the time of the recovery.
+func PlanRecovery(groups []LoggedGroup, unixMicro int64) *RecoveryPlan {
 	s := survivor{groups: groups, catalog: groups[CatalogGroup].State.Catalog, catalogIndex: groups[CatalogGroup].State.Index}
 	s.commits = s.catalog.highestCommits()
 	p := &RecoveryPlan{
 		Catalog: Reconciliation{
-			NextProducer: s.nextProducer() + skippedProducers,
+			NextProducer: ProducerIDAfter(s.nextProducer(), unixMicro),
 			NextTopic:    s.catalog.counters.nextTopic + skippedTopics,
 			Ends:         make(map[uint64][]int64),
 		},
@@ -192,7 +188,7 @@ type survivor struct {
 // nextProducer returns a producer id above all that the catalog or a partition knows. A lost adoption may have brought the ids
 // of an earlier cluster, which can be far above the catalog's.
 func (s survivor) nextProducer() int64 {
-	var c Catalog
+	c := Catalog{FeatureLevel: ClockProducersLevel}
 	c.counters.nextProducer = s.catalog.NextProducer()
 	for _, g := range s.groups {
 		for tp, p := range g.State.Partitions {

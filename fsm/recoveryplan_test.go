@@ -98,7 +98,7 @@ func (h *history) step(rnd *rand.Rand) {
 	case 2:
 		h.submit(CatalogGroup, Control(KindAlterTopicConfig, AlterTopicConfig{t.ID, t.Revision, map[string]string{"revision": fmt.Sprint(t.Revision + 1)}}))
 	case 3:
-		h.submit(CatalogGroup, Control(KindAllocateProducers, AllocateProducers{1000}))
+		h.submit(CatalogGroup, Control(KindAllocateProducers, AllocateProducers{Count: 1000}))
 	case 4, 5, 6:
 		h.reconcile(t)
 	default:
@@ -136,7 +136,7 @@ func (h *history) logged() (groups []LoggedGroup) {
 
 // recover writes the entries of a recovery to the first groups. With fewer than all, it is one that has crashed.
 func (h *history) recover(groups uint32) {
-	plan, number := PlanRecovery(h.logged()), h.groups[CatalogGroup].Recovery+1
+	plan, number := PlanRecovery(h.logged(), 0), h.groups[CatalogGroup].Recovery+1
 	for group := range groups {
 		h.submit(group, plan.Commands(group, number, 1)...)
 	}
@@ -236,7 +236,7 @@ func TestRecoveryCompletesADeletionThatWasTrimmed(t *testing.T) {
 
 	logged := h.logged()
 	logged[1].Closed = nil
-	if plan := PlanRecovery(logged); !slices.Equal(plan.Catalog.Deleted, []uint64{id}) || len(plan.Catalog.Changed) > 0 {
+	if plan := PlanRecovery(logged, 0); !slices.Equal(plan.Catalog.Deleted, []uint64{id}) || len(plan.Catalog.Changed) > 0 {
 		t.Errorf("the plan is %+v", plan)
 	}
 }
@@ -249,7 +249,7 @@ func TestRecoveryKeepsAnAdoptedTopic(t *testing.T) {
 	h.submit(1, Control(KindOpenAdopted, Open{CatalogIndex: h.groups[CatalogGroup].Index + 1, Topic: id, Name: "t", Total: 2, Partitions: []int32{1},
 		Revision: 1, Adopted: adopted}))
 
-	if plan := PlanRecovery(h.logged()); !slices.Equal(plan.Catalog.Ends[id], []int64{5, 7}) {
+	if plan := PlanRecovery(h.logged(), 0); !slices.Equal(plan.Catalog.Ends[id], []int64{5, 7}) {
 		t.Errorf("the log ends are %v", plan.Catalog.Ends)
 	}
 	h.recover(historyGroups)
@@ -271,7 +271,7 @@ func TestRecoveryKeepsATopicWithAReusedID(t *testing.T) {
 	h.submit(CatalogGroup, Control(KindCreateTopic, CreateTopic{Name: "t", Partitions: 1, Groups: historyGroups}))
 	h.reconcileAll()
 
-	if plan := PlanRecovery(h.logged()); len(plan.Deleted) > 0 || len(plan.Catalog.Changed) > 0 {
+	if plan := PlanRecovery(h.logged(), 0); len(plan.Deleted) > 0 || len(plan.Catalog.Changed) > 0 {
 		t.Errorf("the plan is %+v", plan)
 	}
 }

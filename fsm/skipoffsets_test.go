@@ -95,7 +95,7 @@ func TestRecoveryReusesNoOffset(t *testing.T) {
 const testGap = 1000
 
 func (h *history) recoverWithGaps(groups uint32) {
-	plan := PlanRecovery(h.logged())
+	plan := PlanRecovery(h.logged(), 0)
 	gaps := make(map[TP]int64)
 	for _, p := range plan.Partitions {
 		if !p.HasGap {
@@ -144,7 +144,7 @@ func TestPlanKnowsHowAPartitionHasGrown(t *testing.T) {
 	h.catalog().entry.stateEpoch = g.StateEpoch()
 	h.catalog().Consumers.AdoptOffset(h.catalog().consumersEnv(0), "g", consumers.OffsetToCommit{TP: tp, Offset: 1 << 20})
 
-	got := PlanRecovery(h.logged()).Partitions[tp.Partition]
+	got := PlanRecovery(h.logged(), 0).Partitions[tp.Partition]
 	if want := []Growth{{0, -2 * count}, {4000, -count}, {4000, 0}}; !slices.Equal(got.Growth, want) || got.Committed != 1<<20 {
 		t.Errorf("the plan has %+v, want the growth %v without the gap", got, want)
 	}
@@ -155,7 +155,7 @@ func TestPlanKnowsHowAPartitionHasGrown(t *testing.T) {
 	write(0, Control(KindLogStart, LogStart{TP: tp, Offset: g.Partitions[tp].NextOffset}))
 	logged := h.logged()
 	logged[group].NoteState(snapshot)
-	got = PlanRecovery(logged).Partitions[tp.Partition]
+	got = PlanRecovery(logged, 0).Partitions[tp.Partition]
 	if want := []Growth{{4000, -count}, {5000, 0}}; !slices.Equal(got.Growth, want) {
 		t.Errorf("after a deletion the growth is %v, want %v", got.Growth, want)
 	}

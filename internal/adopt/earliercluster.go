@@ -20,12 +20,8 @@ import (
 // running clients know the earlier cluster's topic ids and leader epochs, not the broker's. The earlier nodes have noted all of that
 // on their brokers.
 
-const (
-	// skippedProducers covers the producer ids that the earlier cluster gave out after it last wrote its state.
-	skippedProducers = 1 << 32
-	// earlierStateFor is how long one reading of the state serves. Only the records of adopted topics change.
-	earlierStateFor = time.Minute
-)
+// earlierStateFor is how long one reading of the state serves. Only the records of adopted topics change.
+const earlierStateFor = time.Minute
 
 // earlierState reads what an earlier cluster has left on the local broker. Any goroutine may call its methods.
 type earlierState struct {
@@ -69,6 +65,9 @@ func (e *earlierState) applyTo(ctx context.Context, name string, c *foreigntopic
 
 func continueEarlier(state standalone.State, defaults map[string]string, name string, c *foreigntopics.Content) {
 	lowerOffsets(c)
+	if known := max(c.LastProducer, state.NextProducer); known >= fsm.ClientProducerBase { // a broker's own ids are lower
+		c.LastProducer = fsm.ProducerIDAfter(known, time.Now().UnixMicro())
+	}
 
 	noted, found := state.TopicOf(broker.TopicInfo{Name: name, UUID: c.KnownAs.ID})
 	if !found {
@@ -78,7 +77,6 @@ func continueEarlier(state standalone.State, defaults map[string]string, name st
 
 	highest := (&fsm.CatalogTopic{EpochOffset: max(noted.Epoch, 0)}).HighestEpoch(state.Term)
 	c.EpochOffset = highest + fsm.SkippedEpochs
-	c.LastProducer = max(c.LastProducer, state.NextProducer+skippedProducers)
 	c.Factor = noted.Factor
 	if id, err := hex.DecodeString(noted.KafkaID); err == nil && len(id) == len(c.KnownAs.ID) {
 		c.KnownAs.ID = [16]byte(id)

@@ -4,6 +4,7 @@ import (
 	"encoding/hex"
 	"maps"
 	"testing"
+	"time"
 
 	"lockstep/fsm"
 	"lockstep/internal/adopt/standalone"
@@ -40,6 +41,20 @@ func TestANewClustersDefaultsDeleteNothingThatTheEarlierOnesKept(t *testing.T) {
 	continueEarlier(state, map[string]string{"retention.ms": "604800000", "retention.bytes": "-1"}, "orders", c)
 	if want := map[string]string{"retention.ms": "-1"}; !maps.Equal(c.ConfigToAdopt(), want) {
 		t.Errorf("the topic has %v, want %v", c.ConfigToAdopt(), want)
+	}
+}
+
+// The clock has been set back, or that of the earlier cluster was ahead.
+func TestAnEarlierClustersProducerIDsWinOverTheClock(t *testing.T) {
+	const lost = 1_000_000 // given out after the last that is known
+	ahead := fsm.ProducerIDAt(time.Now().AddDate(1, 0, 0).UnixMicro())
+
+	noted, logged, ofBroker := &foreigntopics.Content{}, &foreigntopics.Content{LastProducer: ahead}, &foreigntopics.Content{LastProducer: 7}
+	continueEarlier(standalone.State{Cluster: standalone.Cluster{NextProducer: ahead}}, nil, "orders", noted)
+	continueEarlier(standalone.State{}, nil, "orders", logged)
+	continueEarlier(standalone.State{}, nil, "orders", ofBroker)
+	if min(noted.LastProducer, logged.LastProducer) < ahead+lost || ofBroker.LastProducer != 7 {
+		t.Errorf("the last producers are %d, %d and %d", noted.LastProducer, logged.LastProducer, ofBroker.LastProducer)
 	}
 }
 

@@ -34,12 +34,12 @@ func (rq *Requests) ProducerID(ctx context.Context) (int64, error) {
 	case <-ctx.Done(): // another caller still waits for a block
 		return 0, &proxy.KafkaError{Code: kerr.RequestTimedOut.Code, Message: "no producer id was allocated in time"}
 	}
-	if rq.producerIDs.next == rq.producerIDs.end || time.Since(rq.producerIDs.reserved) > blockLifetime || rq.blockObsoletedByRestore() {
-		r, err := rq.Submit(ctx, fsm.CatalogGroup, fsm.KindAllocateProducers, fsm.AllocateProducers{Count: producerBlock})
+	if rq.producerIDs.next == rq.producerIDs.end || time.Since(rq.producerIDs.reserved) > blockLifetime {
+		first, err := rq.allocateProducers(ctx)
 		if err != nil {
 			return 0, err
 		}
-		rq.producerIDs.next, rq.producerIDs.end = r.FirstProducerID, r.FirstProducerID+producerBlock
+		rq.producerIDs.next, rq.producerIDs.end = first, first+producerBlock
 		rq.producerIDs.reserved = time.Now()
 	}
 	id := rq.producerIDs.next
@@ -47,9 +47,17 @@ func (rq *Requests) ProducerID(ctx context.Context) (int64, error) {
 	return id, nil
 }
 
-// blockObsoletedByRestore reports whether a restore has advanced the next producer id past the ids of the backed-up cluster,
-// whose producers may still run. Normal allocation never advances that far within blockLifetime.
-func (rq *Requests) blockObsoletedByRestore() (left bool) {
-	rq.node.Catalog().Read(func(g *fsm.Group) { left = g.Catalog.NextProducer()-rq.producerIDs.end > 1<<31 })
-	return left
+// allocateProducers reserves a block, and returns its first id.
+func (rq *Requests) allocateProducers(ctx context.Context) (int64, error) {
+	// A new cluster has no feature level yet, and its first block must follow the clock too.
+	if err := rq.awaitMinLevel(ctx); err != nil {
+		return 0, err
+	}
+
+	block := fsm.AllocateProducers{Count: producerBlock}
+	if rq.node.FeatureLevel() >= fsm.ClockProducersLevel {
+		block.From = fsm.ProducerIDAt(time.Now().UnixMicro())
+	}
+	r, err := rq.Submit(ctx, fsm.CatalogGroup, fsm.KindAllocateProducers, block)
+	return r.FirstProducerID, err
 }

@@ -28,9 +28,6 @@ const (
 	spacePollInterval  = 200 * time.Millisecond
 	// topicsAtOnce is how many topics are created, or adopted, concurrently.
 	topicsAtOnce = 8
-	// producerIDGap makes new producer ids skip those that clients were given after the restore point. Otherwise the broker could
-	// discard one producer's batch as a retry of another producer's.
-	producerIDGap = 1 << 32
 )
 
 var (
@@ -240,7 +237,7 @@ func (a *attempt) adopt(ctx context.Context, t Topic) error {
 		Epochs: s.Topics[t.ID].Epochs, Factor: s.Topics[t.ID].ReplicationFactor}
 	restored.Offsets = withAddedPartitions(a.offsets[t.ID], s.Topics[t.ID].Partitions, t.Partitions)
 	if name, _ := format.ParseName(p.Point); name.Generation.ClusterFolder != r.cfg.Target().Folder {
-		restored.LastProducer = s.Cluster.NextProducer + producerIDGap
+		restored.LastProducer = fsm.ProducerIDAfter(s.Cluster.NextProducer, time.Now().UnixMicro())
 		restored.EpochOffset = s.Cluster.LeaderEpoch + fsm.SkippedEpochs
 	}
 

@@ -103,6 +103,20 @@ func TestALateFounderDoesNotDelayTheFeatureLevel(t *testing.T) {
 	})
 }
 
+// A member fails before a new cluster has any feature level. The first producer id follows the clock all the same.
+func TestANewClusterStartsAtTheNewestLevelWithoutAMember(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.StoppedAtLevel(t, 0, nil)
+		r.Start(1, 2)
+		byClock := fsm.ProducerIDAt(time.Now().UnixMicro())
+		r.LevelIs(r.Members[1], fsm.FeatureLevel)
+		if id, err := r.Members[1].Cluster.ProducerID(r.Ctx()); err != nil || id < byClock {
+			t.Errorf("the first producer id is %d, want at least %d: %v", id, byClock, err)
+		}
+	})
+}
+
 // A cluster of a release before 1.4.0 is started with this release, and one member stays down. The others serve nothing and say
 // why, until they raise the level without that member. Higher levels wait for it.
 func TestOldClusterIsServedWithoutAMemberThatIsDown(t *testing.T) {

@@ -38,7 +38,7 @@ func (c *Controller) raiseFeatureLevel(ctx context.Context, w *levelRaise, leads
 	level, why := monitor.CommonFeatureLevel(c.node, nodes, announced)
 	early := max(now, level) < fsm.MinServingLevel && w.majorityIsStable(monitor.MajorityCanServe(c.node, announced))
 	if early {
-		level = fsm.MinServingLevel
+		level = c.levelWithoutMember(announced)
 	}
 	if published, _ := c.view.Published(); !leads && (!early || !published.AwaitsLevel) {
 		return
@@ -60,6 +60,19 @@ func (c *Controller) raiseFeatureLevel(ctx context.Context, w *levelRaise, leads
 		return
 	}
 	c.log.Info("raised the feature level, which every member supports; an older build can no longer join", "level", level)
+}
+
+// levelWithoutMember returns the level to which a cluster that cannot serve yet is raised while a member is down.
+//
+// A new cluster treats that member like one that has never started. Below fsm.ClockProducersLevel it would give out the producer
+// ids of an earlier cluster on the same brokers.
+func (c *Controller) levelWithoutMember(announced map[int32]*monitor.Announcement) int {
+	var isNew bool
+	c.node.Catalog().Read(func(g *fsm.Group) { isNew = g.Catalog.FeatureLevel == 0 && g.Catalog.NewestTopic() == 0 })
+	if isNew {
+		return monitor.RunningFeatureLevel(announced)
+	}
+	return fsm.MinServingLevel
 }
 
 // logWaiting logs what blocks the upgrade, once, after logLevelAfter.

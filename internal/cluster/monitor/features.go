@@ -38,4 +38,15 @@ func MajorityCanServe(n *raftnode.Node, announced map[int32]*Announcement) bool 
 	})
 }
 
+// RunningFeatureLevel returns the highest feature level that all running nodes support, among those that can serve.
+func RunningFeatureLevel(announced map[int32]*Announcement) int {
+	level := fsm.FeatureLevel
+	for _, a := range announced {
+		if a != nil && a.FeatureLevel >= fsm.MinServingLevel {
+			level = min(level, a.FeatureLevel)
+		}
+	}
+	return level
+}
+
 func itoa(n int32) string { return strconv.Itoa(int(n)) }

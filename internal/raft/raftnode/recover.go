@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -168,7 +169,7 @@ func (n *Node) planRecovery(logs []survivingLog, number int16, decide RecoveryDe
 		groups[i] = logs[i].LoggedGroup
 	}
 
-	plan := fsm.PlanRecovery(groups)
+	plan := fsm.PlanRecovery(groups, time.Now().UnixMicro())
 	for _, name := range plan.Restored {
 		n.log.Warn("the recovery keeps a topic whose creation the catalog had not received: its committed offsets may be lost", "topic", name)
 	}

@@ -234,6 +234,7 @@ func slipsSteps() []step {
 	seeds := each([]string{"1", "2"}, step{"slips/%", 13 * minute, "", "make slips SEED=$((SEED + 100 * %)) ROUNDS=100 ONLY=Slips"})
 	seeds = append(seeds, step{"slips/recover", 10 * minute, "", "make slips SEED=$SEED ROUNDS=200 ONLY=Recover"})
 	seeds = append(seeds, finds("Recover", "reuse-producer-ids", "producer ids"), finds("Recover", "reuse-topic-ids", "topic ids"))
+	seeds = append(seeds, finds("RecoverProducerIDs", "ids-without-clock", "unique producers"))
 	seeds = append(seeds, finds("Recover", "reuse-offsets", "offsets"))
 	seeds = append(seeds, finds("Recover", "gap-at-once", "log ends"), finds("Recover", "reserved-out-of-range", "reserved offsets"))
 	seeds = append(seeds, step{"slips/ahead", 8 * minute, "", "make slips SEED=$SEED ROUNDS=200 ONLY=AheadOfBrokers"})
