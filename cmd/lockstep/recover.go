@@ -55,8 +55,8 @@ it refuses this node and keeps serving, and you have a split brain.
 
 New records never get the offsets of lost ones, because a consumer may have read those already.
 Every partition therefore continues after a gap, which covers what its producers can have written
-since this node's last Raft entry. Without --accept-data-loss, the command only shows the gaps,
-and how long the broker will need to write them.
+since this node's last Raft entry. The gap is written together with the partition's next record.
+Without --accept-data-loss, the command only shows the gaps and the first new offsets.
 
 The node must be stopped. Start it afterwards with the same configuration, and restart all
 producers.`,

@@ -13,7 +13,7 @@ import (
 )
 
 // longestUnaskedGaps is the time to write the gaps from which a recovery needs the operator's word on what was lost. A recovery
-// cannot be undone, and its partitions are offline until their gaps are written.
+// cannot be undone, and each partition's first new record waits until its gap is written.
 const longestUnaskedGaps = time.Hour
 
 // gapFlags say how long the gaps of a recovery are.
@@ -61,15 +61,21 @@ func printGaps(w io.Writer, plan offsetgap.Plan) error {
 		return nil
 	}
 	t := newTable(w, "TOPIC\tPARTITIONS\tSHORTEST GAP\tLONGEST GAP")
+	firstNew := make(map[string][]int64)
 	for _, topic := range plan.Topics {
+		firstNew[topic.Name] = topic.FirstNewOffsets
 		fmt.Fprintf(t, "%s\t%d\t%d\t%d\n", topic.Name, len(topic.Gaps), slices.Min(topic.Gaps), slices.Max(topic.Gaps))
 	}
 	if err := t.Flush(); err != nil {
 		return err
 	}
+	if err := printFirstNewOffsets(w, firstNew); err != nil {
+		return err
+	}
 
 	lost := time.Duration(plan.LostSeconds) * time.Second
 	write := time.Duration(plan.WriteSeconds) * time.Second
-	fmt.Fprintf(w, "\nThe records of up to %s may be lost. After the node's start, its broker needs about %s to write the gaps.\n", lost, write)
+	fmt.Fprintf(w, "The records of up to %s may be lost. Each gap is written with the partition's first new record; "+
+		"the broker needs about %s for all of them.\n", lost, write)
 	return nil
 }

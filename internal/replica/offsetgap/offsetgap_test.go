@@ -13,8 +13,8 @@ func TestBound(t *testing.T) {
 		lost time.Duration
 		want int64
 	}{
-		{"an idle partition", 0, 24 * time.Hour, 1_000_000},
-		{"a slow partition", 10, time.Minute, 1_000_000},
+		{"an idle partition", 0, 24 * time.Hour, 5_320_000},
+		{"a slow partition", 10, time.Minute, 1_003_000},
 		{"a busy partition", 10_000, 9 * time.Minute, 24_000_000},
 		{"a clock that is behind", 10_000, -time.Hour, 2_400_000},
 		{"the longest time", 1e6, math.MaxInt64, 10_000_000_000},

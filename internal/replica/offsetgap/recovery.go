@@ -11,9 +11,6 @@ import (
 	"lockstep/internal/replica/copytime"
 )
 
-// unknownLoss is the lost time of a Raft log that does not say when its last entry was written.
-const unknownLoss = 24 * time.Hour
-
 // Recovery is what decides the gaps of a recovery from a lost quorum.
 type Recovery struct {
 	Partitions []fsm.SurvivingPartition
@@ -30,19 +27,16 @@ func (r Recovery) Gaps() map[fsm.TP]int64 {
 	topicRates := make(map[uint64]float64)
 	topicSizes := make(map[uint64]float64)
 	for i, p := range r.Partitions {
-		rates[i] = peakRate(p.Growth, r.lostTime(p)+timeMargin)
+		rates[i] = PeakRate(p.Growth, r.lostTime(p)+timeMargin)
 		topicRates[p.TP.Topic] += rates[i]
 		topicSizes[p.TP.Topic]++
 	}
 
 	gaps := make(map[fsm.TP]int64, len(r.Partitions))
 	for i, p := range r.Partitions {
-		if p.HasGap {
-			continue
-		}
 		// Producers move between the partitions of a topic, so one that was idle may have had its share since.
 		average := topicRates[p.TP.Topic] / topicSizes[p.TP.Topic]
-		gaps[p.TP] = min(r.knownLoss(p)+Bound(max(rates[i], average), r.lostTime(p)), Max)
+		gaps[p.TP] = min(r.knownLoss(p)+Bound(max(rates[i], average), r.lostTime(p)), fsm.MaxReservedOffsets)
 	}
 	return gaps
 }
@@ -67,23 +61,23 @@ func (r Recovery) LostSince() time.Time {
 
 func (r Recovery) lostTime(p fsm.SurvivingPartition) time.Duration {
 	if p.LastEntryMs == 0 {
-		return unknownLoss
+		return UnknownLoss
 	}
 	return max(r.Until.Sub(time.UnixMilli(p.LastEntryMs)), 0)
 }
 
 // knownLoss returns how far the lost log is known to have reached beyond the surviving one.
 func (r Recovery) knownLoss(p fsm.SurvivingPartition) int64 {
-	lost := max(r.BackupEnds[p.TP]-p.End, 0)
-	if p.Committed > p.End && p.Committed-p.End <= Max { // a client may commit any number
-		lost = max(lost, p.Committed-p.End)
+	known := r.BackupEnds[p.TP]
+	if !p.HasGap { // a repeated recovery must not add its gap to itself
+		known = max(known, p.ReservedEnd)
 	}
-	return min(lost, Max)
+	return min(Reached(max(known, p.End), p.Committed)-p.End, fsm.MaxReservedOffsets)
 }
 
-// peakRate returns the most offsets per second that a log has gained in a period of the given length. If the samples cover less
+// PeakRate returns the most offsets per second that a log has gained in a period of the given length. If the samples cover less
 // time, it is their average.
-func peakRate(growth []fsm.Growth, period time.Duration) (peak float64) {
+func PeakRate(growth []fsm.Growth, period time.Duration) (peak float64) {
 	if len(growth) == 0 {
 		return 0
 	}
@@ -104,7 +98,7 @@ type Plan struct {
 	Topics []Topic `json:"topics"` // sorted by name
 	// LostSeconds is the longest time for which a partition's records may be lost.
 	LostSeconds int64 `json:"lost_seconds"`
-	// WriteSeconds is about how long a broker needs to write all gaps.
+	// WriteSeconds is about how long a broker needs to write all gaps. It writes each with the partition's next batch.
 	WriteSeconds int64 `json:"write_seconds"`
 }
 
@@ -113,6 +107,8 @@ type Topic struct {
 	Name string  `json:"name"`
 	Ends []int64 `json:"ends"` // by partition: the log end offset before the gap
 	Gaps []int64 `json:"gaps"` // by partition: the number of skipped offsets
+	// FirstNewOffsets are the offsets of the partitions' next records.
+	FirstNewOffsets []int64 `json:"first_new_offsets"`
 }
 
 // Describe returns the plan for the given gaps.
@@ -121,9 +117,10 @@ func (r Recovery) Describe(gaps map[fsm.TP]int64) Plan {
 	var work copytime.Work
 	topics := make(map[uint64]Topic)
 	for _, p := range r.Partitions {
-		gap := gaps[p.TP]
+		gap := max(gaps[p.TP], p.ReservedEnd-p.End) // a reservation is never lowered
 		t := topics[p.TP.Topic]
-		topics[p.TP.Topic] = Topic{Name: p.Topic, Ends: append(t.Ends, p.End), Gaps: append(t.Gaps, gap)}
+		topics[p.TP.Topic] = Topic{Name: p.Topic, Ends: append(t.Ends, p.End), Gaps: append(t.Gaps, gap),
+			FirstNewOffsets: append(t.FirstNewOffsets, p.End+gap)}
 		work.Fillers += gap
 		plan.LostSeconds = max(plan.LostSeconds, int64(math.Ceil(r.lostTime(p).Seconds())))
 	}

@@ -28,15 +28,16 @@ func TestGapCoversTheLostOffsets(t *testing.T) {
 		{"a log without a time", func(p *fsm.SurvivingPartition, _ *Recovery) {
 			*p = steady(0, 100, 0)
 			p.LastEntryMs = 0
-		}, 4 * 100 * (86400 + 60)},
+		}, 1_000_000 + 4*100*86400},
 		{"a burst an hour ago", func(p *fsm.SurvivingPartition, _ *Recovery) {
 			p.Growth = []fsm.Growth{{Offsets: -3_000_000}, {ClockMs: 5000}, {ClockMs: 3600_000}}
 		}, 12_000_000},
 		{"a committed offset beyond the end", func(p *fsm.SurvivingPartition, _ *Recovery) { p.Committed = 7_005_000 }, 8_000_000},
 		{"a committed offset that no log has", func(p *fsm.SurvivingPartition, _ *Recovery) { p.Committed = math.MaxInt64 }, 1_000_000},
 		{"an end in the backup", func(p *fsm.SurvivingPartition, r *Recovery) { r.BackupEnds = map[fsm.TP]int64{p.TP: 9_005_000} }, 10_000_000},
-		{"a repeated recovery", func(p *fsm.SurvivingPartition, _ *Recovery) { p.HasGap = true }, 0},
-		{"more than any gap", func(p *fsm.SurvivingPartition, r *Recovery) { r.BackupEnds = map[fsm.TP]int64{p.TP: math.MaxInt64} }, Max},
+		{"a repeated recovery", func(p *fsm.SurvivingPartition, _ *Recovery) { p.HasGap, p.ReservedEnd = true, 1_005_000 }, 1_000_000},
+		{"an earlier reservation", func(p *fsm.SurvivingPartition, _ *Recovery) { p.ReservedEnd = 3_005_000 }, 4_000_000},
+		{"more than any gap", func(p *fsm.SurvivingPartition, r *Recovery) { r.BackupEnds = map[fsm.TP]int64{p.TP: math.MaxInt64} }, fsm.MaxReservedOffsets},
 	} {
 		r := Recovery{Until: now, Partitions: []fsm.SurvivingPartition{steady(0, 0, 0)}}
 		c.change(&r.Partitions[0], &r)
@@ -49,11 +50,33 @@ func TestGapCoversTheLostOffsets(t *testing.T) {
 func TestIdlePartitionGetsItsShareOfTheTopicsRate(t *testing.T) {
 	r := Recovery{Until: now, Partitions: []fsm.SurvivingPartition{steady(0, 20_000, 9*time.Minute), steady(1, 0, 9*time.Minute)}}
 	want := Plan{
-		Topics:       []Topic{{Name: "orders", Ends: []int64{5000, 5000}, Gaps: []int64{48_234_496, 24_117_248}}}, // multiples of 2^18
+		Topics: []Topic{{Name: "orders", Ends: []int64{5000, 5000}, Gaps: []int64{48_000_000, 24_000_000},
+			FirstNewOffsets: []int64{48_005_000, 24_005_000}}},
 		LostSeconds:  540,
 		WriteSeconds: 15,
 	}
 	if got := r.Describe(r.Gaps()); !reflect.DeepEqual(got, want) {
 		t.Errorf("the plan is %+v, want %+v", got, want)
+	}
+}
+
+// The first recovered cluster took a burst of records, and was lost without a backup.
+func TestSecondRecoveryEndsAboveTheFirst(t *testing.T) {
+	for _, perSecond := range []int64{0, 1, 10, 100, 10_000} {
+		for _, ago := range []time.Duration{0, time.Minute, 24 * time.Hour} {
+			r := Recovery{Until: now, Partitions: []fsm.SurvivingPartition{steady(0, perSecond, ago)}}
+			used := r.Gaps()[fsm.TP{Topic: 1}] + 500 + 15*perSecond
+			r.Until = now.Add(15 * time.Second)
+			if again := r.Gaps()[fsm.TP{Topic: 1}]; again < used {
+				t.Errorf("%d a second until %v ago: the second gap has %d offsets, and the first cluster has used %d", perSecond, ago, again, used)
+			}
+		}
+	}
+}
+
+func TestPlanShowsAnEarlierReservation(t *testing.T) {
+	r := Recovery{Until: now, Partitions: []fsm.SurvivingPartition{{Topic: "orders", End: 10, ReservedEnd: 500}}}
+	if got := r.Describe(r.SameGaps(0)).Topics[0]; got.Gaps[0] != 490 || got.FirstNewOffsets[0] != 500 {
+		t.Errorf("the plan has %+v", got)
 	}
 }
