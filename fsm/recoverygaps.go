@@ -59,15 +59,21 @@ func (g *LoggedGroup) noteEnds(state *Group) {
 	}
 }
 
-// growth combines the partition's spans with the earlier states. Offsets count back from the log end, which is 0.
+// growth combines the partition's spans with the earlier states.
 func (g *LoggedGroup) growth(p *Partition) []Growth {
-	samples := []Growth{{ClockMs: g.State.ClockMs}}
+	samples := p.Growth(g.State.ClockMs)
 	for _, e := range g.earlierEnds[p.TP] {
 		if e.recovery == g.State.Recovery { // otherwise a gap lies between
 			samples = append(samples, Growth{e.ClockMs, e.Offsets - p.FirstNewOffset()})
 		}
 	}
+	slices.SortFunc(samples, Growth.compare)
+	return samples
+}
 
+// Growth returns ascending samples from the partition's spans, without gaps. Offsets count back from the log end, which is 0.
+func (p *Partition) Growth(clockMs int64) []Growth {
+	samples := []Growth{{ClockMs: clockMs}}
 	var later int64
 	for i, s := range slices.Backward(p.Spans) {
 		start := p.LogStart
@@ -79,11 +85,12 @@ func (g *LoggedGroup) growth(p *Partition) []Growth {
 			samples = append(samples, Growth{s.BeganMs, -later})
 		}
 	}
-
-	slices.SortFunc(samples, func(a, b Growth) int {
-		return cmp.Or(cmp.Compare(a.ClockMs, b.ClockMs), cmp.Compare(a.Offsets, b.Offsets))
-	})
+	slices.SortFunc(samples, Growth.compare)
 	return samples
+}
+
+func (a Growth) compare(b Growth) int {
+	return cmp.Or(cmp.Compare(a.ClockMs, b.ClockMs), cmp.Compare(a.Offsets, b.Offsets))
 }
 
 // highestCommits returns the highest offset that any group has committed, or will start at, in each partition.

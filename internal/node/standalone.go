@@ -17,6 +17,12 @@ type keptNode struct{ n *Node }
 
 func (k keptNode) ReadCatalog(f func(*fsm.Group)) { k.n.raft.Catalog().Read(f) }
 
+func (k keptNode) ReadGroups(f func(*fsm.Group)) {
+	for _, g := range k.n.raft.Groups() {
+		g.Read(f)
+	}
+}
+
 func (k keptNode) CatalogCurrent(ctx context.Context) error {
 	return k.n.parts.Requests.CatalogCurrent(ctx)
 }

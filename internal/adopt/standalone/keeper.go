@@ -35,7 +35,9 @@ const (
 type Node interface {
 	// ReadCatalog calls f with this node's copy of the catalog's Raft group.
 	ReadCatalog(f func(*fsm.Group))
-	// CatalogCurrent waits until that copy has every acknowledged change.
+	// ReadGroups calls f with this node's copy of each Raft group.
+	ReadGroups(f func(*fsm.Group))
+	// CatalogCurrent waits until the copy of the catalog has every acknowledged change.
 	CatalogCurrent(ctx context.Context) error
 	// SharePositions returns this node's copy of a share group's positions.
 	SharePositions(group string) []proxy.SharePosition

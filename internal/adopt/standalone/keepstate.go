@@ -23,6 +23,7 @@ var errNoDefaults = errors.New("the topics' default configs are not known yet")
 type stateCopy struct {
 	rows    map[string][]byte
 	cluster Cluster
+	logs    logNotes
 
 	checked        time.Time
 	version        uint64 // Node.TopicsVersion at that time
@@ -37,6 +38,7 @@ func loadState(ctx context.Context, b *broker.Admin) (stateCopy, error) {
 	}
 	s := stateCopy{rows: rows}
 	_ = json.Unmarshal(rows[clusterKey], &s.cluster) // a missing or damaged record is written again
+	s.logs = loadLogNotes(s.cluster, rows)
 	return s, nil
 }
 
@@ -62,6 +64,8 @@ func (k *Keeper) writeState(ctx context.Context) {
 	cluster, want := k.readState()
 	cluster.Term = max(cluster.Term, s.cluster.Term)
 	cluster.NextProducer = max(cluster.NextProducer, s.cluster.NextProducer)
+	cluster.Complete = k.completeAt(ctx, cluster)
+	maps.DeleteFunc(s.logs.earlier, func(key string, _ []byte) bool { return want[key] != nil })
 	changes := maps.Clone(want)
 	maps.DeleteFunc(changes, func(key string, value []byte) bool { return value == nil || bytes.Equal(value, s.rows[key]) })
 	if topicsChanged {
@@ -121,6 +125,8 @@ func (k *Keeper) readState() (Cluster, map[string][]byte) {
 	})
 	slices.SortFunc(cluster.Members, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
 
+	logs := &k.copy.state.logs
+	reserved := logs.read(k.node)
 	rows := make(map[string][]byte, len(topics))
 	for _, t := range topics {
 		switch r, exists := k.node.Replica(t.ID, t.Config); {
@@ -128,8 +134,10 @@ func (k *Keeper) readState() (Cluster, map[string][]byte) {
 			rows[topicPrefix+t.Name] = nil
 		case exists:
 			id := t.KafkaID(seed)
-			rows[topicPrefix+t.Name] = encode(Topic{UUID: hex.EncodeToString(r.UUID[:]), Config: r.Config, Epoch: t.HighestEpoch(0),
-				KafkaID: hex.EncodeToString(id[:]), Declared: t.Config, Factor: t.ShownFactor(), Inherited: inherited(k.node.Defaults(), t.Config)})
+			uuid := hex.EncodeToString(r.UUID[:])
+			rows[topicPrefix+t.Name] = encode(Topic{UUID: uuid, Config: r.Config, Epoch: t.HighestEpoch(0),
+				KafkaID: hex.EncodeToString(id[:]), Declared: t.Config, Factor: t.ShownFactor(), Inherited: inherited(k.node.Defaults(), t.Config),
+				Reserved: logs.reservedEnds(t, uuid, reserved), Rate: logs.rates[t.ID]})
 		}
 	}
 	return cluster, rows
@@ -153,7 +161,7 @@ func inherited(defaults, own map[string]string) map[string]string {
 }
 
 // addTombstones deletes the records of topics that are gone from the broker. A topic of an earlier cluster keeps its record until
-// this cluster adopts it.
+// this cluster adopts it, and gets Topic.Earlier.
 func (k *Keeper) addTombstones(ctx context.Context, want, changes map[string][]byte) error {
 	others := make(map[string]bool)
 	for key := range k.copy.state.rows {
@@ -171,6 +179,10 @@ func (k *Keeper) addTombstones(ctx context.Context, want, changes map[string][]b
 		return err
 	}
 	for _, t := range topics {
+		key := topicPrefix + t.Name
+		if record := k.copy.state.logs.earlier[key]; others[t.Name] && record != nil && !bytes.Equal(record, k.copy.state.rows[key]) {
+			changes[key] = record
+		}
 		delete(others, t.Name)
 	}
 	for name := range others {

@@ -42,6 +42,8 @@ type Cluster struct {
 	Incomplete string `json:"incomplete,omitempty"`
 	// Written is when the node last noted a change of the state or of a committed offset. It does not advance in an idle cluster.
 	Written time.Time `json:"written,omitzero"`
+	// Complete is the last time at which the broker lacked nothing. It is noted only if the cluster has other brokers.
+	Complete time.Time `json:"complete,omitzero"`
 }
 
 // Member is a node of the cluster.
@@ -67,6 +69,14 @@ type Topic struct {
 	Factor   int32             `json:"factor,omitempty"`   // the replication factor that clients see; 0: all nodes
 	// Inherited has the cluster's defaults that decide which of its records are deleted.
 	Inherited map[string]string `json:"inherited,omitempty"`
+
+	// Reserved is fsm.Partition.ReservedEnd, by partition. It may be shorter than the topic.
+	Reserved []int64 `json:"reserved,omitempty"`
+	// Rate is the peak of its busiest partition in offsets per second, or 0 if that is slow. It is rounded up to a power of two, so
+	// that the record rarely changes.
+	Rate float64 `json:"rate,omitempty"`
+	// Earlier is set by a new cluster that has not adopted the topic, because it replaces the earlier cluster's record at once.
+	Earlier *Completeness `json:"earlier,omitempty"`
 }
 
 // TopicOf returns what is noted about a topic of the broker. An earlier topic with the same name does not count.
