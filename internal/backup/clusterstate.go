@@ -52,6 +52,7 @@ type Log struct {
 	TP            fsm.TP `json:"tp"`
 	Start         int64  `json:"s,omitempty"`
 	End           int64  `json:"e,omitempty"`
+	ReservedEnd   int64  `json:"r,omitempty"` // see fsm.Partition
 	Hash          uint64 `json:"h,omitempty"`
 	UnhashedBelow int64  `json:"u,omitempty"` // no hash covers the offsets below it; see fsm.Adopted
 	// FirstHash is the log's running hash at FirstHashOffset, the first offset at which that hash is known.

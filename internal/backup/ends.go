@@ -9,9 +9,9 @@ import (
 	"lockstep/internal/backup/format"
 )
 
-// NewestEnds returns the highest log end offsets at the newest restore points of the cluster that has this catalog. They are higher
-// than a node's own if the cluster has gone on without that node. It may have done so in another folder, after the recovery of
-// another node, so the cluster's other folders count too if they have a point after since.
+// NewestEnds returns the highest offsets that were used or reserved at the newest restore points of the cluster that has this catalog.
+// They are higher than a node's own if the cluster has gone on without that node. It may have done so in another folder, after the
+// recovery of another node, so the cluster's other folders count too if they have a point after since.
 //
 // The ends that were read before an error are returned with it.
 func NewestEnds(ctx context.Context, a *archive.Archive, clusterID string, c *fsm.Catalog, since time.Time) (map[fsm.TP]int64, error) {
@@ -70,7 +70,7 @@ func raiseEnds(ctx context.Context, a *archive.Archive, listing *archive.Listing
 		return err
 	}
 	for at, p := range state.Partitions {
-		ends[fsm.TP(at)] = max(ends[fsm.TP(at)], p.End)
+		ends[fsm.TP(at)] = max(ends[fsm.TP(at)], p.FirstNewOffset())
 	}
 	return nil
 }

@@ -192,7 +192,7 @@ func (l *Live) groupLogs(ctx context.Context, group uint32) (logs []Log, err err
 	l.Node.Group(group).Read(func(g *fsm.Group) {
 		logs = make([]Log, 0, len(g.Partitions))
 		for tp, p := range g.Partitions {
-			log := Log{TP: tp, Start: p.LogStart, End: p.NextOffset, Hash: p.Hash, ShareOffsets: starts[tp]}
+			log := Log{TP: tp, Start: p.LogStart, End: p.NextOffset, ReservedEnd: p.ReservedEnd, Hash: p.Hash, ShareOffsets: starts[tp]}
 			if o := g.Topics[tp.Topic]; o != nil {
 				log.UnhashedBelow = o.Adopted.Unhashed(tp.Partition)
 			}

@@ -47,6 +47,7 @@ func (p *pointWriter) beginPartition(at format.TP) int64 {
 		part = p.restart(at, part)
 	}
 	part.End = log.End
+	part.ReservedEnd = log.ReservedEnd
 	p.advanceStart(&part, log.Start)
 	if part.StoredEnd == part.End {
 		p.markFullyStored(at, &part)
@@ -60,7 +61,7 @@ func (p *pointWriter) restart(at format.TP, old format.Partition) format.Partiti
 		maps.DeleteFunc(p.state.UncommittedTxns, func(t format.Transaction, _ format.UncommittedTxn) bool { return t.TP == at })
 	}
 	delete(p.rereads, at)
-	return format.Partition{Start: old.Start, End: old.End, Run: old.Run + 1, StoredEnd: old.Start, HasHash: old.Start == 0}
+	return format.Partition{Start: old.Start, End: old.End, ReservedEnd: old.ReservedEnd, Run: old.Run + 1, StoredEnd: old.Start, HasHash: old.Start == 0}
 }
 
 // advanceStart advances the log start, and counts the offsets that retention deleted before they were backed up.

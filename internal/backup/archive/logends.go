@@ -32,7 +32,7 @@ type TopicLogs struct {
 
 // PartitionLog is what a backup knows about the log of one partition.
 type PartitionLog struct {
-	End     int64     // its highest log end offset
+	End     int64     // its highest log end offset, including reserved offsets
 	KnownAt time.Time // the last point that confirms End
 	// Rate is its peak growth in offsets per second. It is 0 unless HasRate is set, for which two points must know the log.
 	Rate    float64
@@ -125,8 +125,8 @@ func (s *logScan) dateDeletions() {
 	}
 }
 
-// branchLogs follows the logs through consecutive points. Rates are measured only within one topic id and one branch, so the gap
-// that a restore or a recovery has left is not mistaken for traffic.
+// branchLogs follows the logs through consecutive points. Rates are measured only within one topic id and one branch, and
+// reserved offsets count as used from the start, so the gap that a restore or a recovery has left is not mistaken for traffic.
 type branchLogs struct {
 	scan     *logScan
 	previous format.Name // the last point that was applied
@@ -192,18 +192,23 @@ func (b *branchLogs) observe(at format.TP, part format.Partition, now time.Time)
 		return
 	}
 
+	end := part.FirstNewOffset()
 	c := b.cursors[at]
 	if c == nil {
-		if part.End == 0 && !part.FullyStored { // the uploader has not learned the log's end yet
+		if end == 0 && !part.FullyStored { // the uploader has not learned the log's end yet
 			return
 		}
-		c = &logCursor{log: l, end: part.End, knownAt: now, fromEnd: part.End, fromTime: now}
+		c = &logCursor{log: l, end: end, knownAt: now, fromEnd: end, fromTime: now}
 		b.cursors[at] = c
 	}
 	b.confirm(at, c)
 
-	if part.End != c.end || part.FullyStored {
-		c.advance(&l.Partitions[at.Partition], part.End, now)
+	if gap := part.ReservedEnd - c.end; gap > 0 { // a new reservation is no traffic
+		c.end += gap
+		c.fromEnd += gap
+	}
+	if end != c.end || part.FullyStored {
+		c.advance(&l.Partitions[at.Partition], end, now)
 	}
 	c.current = part.FullyStored
 }

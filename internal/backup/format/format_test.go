@@ -20,7 +20,7 @@ func everything() *State {
 	at := TP{3, 1}
 	return &State{Cluster: Cluster{1, 2, 3, map[string]string{"retention.ms": "5"}, 0, false},
 		Topics:          map[uint64]Topic{3: {"orders", 2, map[string]string{"cleanup.policy": "compact"}, []int32{4, 5}, 0}},
-		Partitions:      map[TP]Partition{at: {1, 9, true, 2, 9, 1<<64 - 1, true, true}},
+		Partitions:      map[TP]Partition{at: {1, 9, 0, true, 2, 9, 1<<64 - 1, true, true}},
 		UncommittedTxns: map[Transaction]UncommittedTxn{{at, 1<<62 + 1, 7}: {8, 2}},
 		Offsets:         map[GroupTP]Offset{{"\xff", at}: {6, "\x00\xfe"}},
 		ACLs:            map[kafkawire.ACL]bool{{Resource: 2, Name: "orders", Pattern: 3, Principal: "User:a", Host: "*", Operation: 3, Permission: 3}: true},

@@ -104,7 +104,7 @@ func (h *Header) valid() bool {
 		}
 	}
 	for _, e := range h.Partitions.Set {
-		if p := e.Value; p.Start < 0 || p.End < p.Start || p.End > 1<<62 {
+		if p := e.Value; p.Start < 0 || p.End < p.Start || p.FirstNewOffset() > 1<<62 {
 			return false
 		}
 	}

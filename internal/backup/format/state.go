@@ -65,6 +65,9 @@ type TP struct {
 type Partition struct {
 	Start int64 `json:"start,omitempty"`
 	End   int64 `json:"end,omitempty"`
+	// ReservedEnd is fsm.Partition.ReservedEnd: the offsets between the log's end at that time and ReservedEnd get no record. It stays
+	// when the log has passed it. Releases before 1.6.0 did not store it.
+	ReservedEnd int64 `json:"reserved,omitempty"`
 	// FullyStored means that the backup has the log from Start to End, so the partition can be restored.
 	FullyStored bool `json:"whole,omitempty"`
 	// A run is one upload of the partition from its log start. Run increases with each new one, and batches of other runs are ignored.
@@ -76,6 +79,9 @@ type Partition struct {
 	HasHash        bool   `json:"hashed,omitempty"`
 	WasFullyStored bool   `json:"was_whole,omitempty"` // FullyStored was set at some point of this run
 }
+
+// FirstNewOffset returns the offset that the partition's next batch got. Consumers may have positions up to it.
+func (p Partition) FirstNewOffset() int64 { return max(p.End, p.ReservedEnd) }
 
 // Transaction identifies a transaction within a partition, by the producer id and epoch of its batches; see partlog.Writer.
 type Transaction struct {
