@@ -46,7 +46,7 @@ FROM     ?= data/bench
 # bench-features: e2e/bench/features/README.md explains these. It also takes ROWS, ROUNDS, WARM, ONLY and PROFILE.
 LARGE    ?=
 BINARY   ?=
-LONG     := ^(TestAged|TestSoak|TestRealSize|Test.*DuringALoad|TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestCopiedLogs|TestBench|TestBenchFeatures|TestBenchTrace|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestBenchRestart|TestBenchBackup|TestBenchBacklog|TestStreamsGroupThroughKills|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFloating.*|TestSick|TestFromOneToThree|TestReboots|TestMachineByHand|TestRunbooks|TestTutorial.*|TestDrill|TestLateEndTxn|TestStreamsThroughKills|TestOldClients|TestClientsThroughAnUpgrade|TestPausesInPlannedTransfers)$$
+LONG     := ^(TestAged|TestSoak|TestRealSize|Test.*DuringALoad|TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestCopiedLogs|TestBench|TestBenchFeatures|TestBenchTrace|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestBenchRestart|TestBenchBackup|TestBenchBacklog|TestStreamsGroupThroughKills|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFloating.*|TestSick|TestFromOneToThree|TestReboots|TestMachineByHand|TestRunbooks|TestTutorial.*|TestDrill|TestLateEndTxn|TestStreamsThroughKills|TestOldClients|TestClientsThroughAnUpgrade|TestPausesInPlannedTransfers|TestWaysOut)$$
 
 # sick: how long the row overload lasts. It also takes ROWS and OLD.
 OVERLOAD ?= 10m
@@ -79,7 +79,7 @@ KARAPACE ?=
 KAFDROP  ?=
 WRITE    ?=
 
-.PHONY: test-busy matrix largest simulate slips progress backup-model mutant-overlay aged soak soak-verdict real-size segments core e2e coordinators cutoff floating sick one-to-three move-commits exchange reboots machine runbooks drill exactly-once witness chaos lab failpoints mutants bench bench-features bench-page bench-trace bench-limits bench-verify bench-restart bench-commits bench-backlog bench-backup compat copied-logs old-clients transfer-pauses strangers fuzz
+.PHONY: test-busy matrix largest simulate slips progress backup-model mutant-overlay aged soak soak-verdict real-size segments core e2e coordinators cutoff floating sick one-to-three move-commits exchange reboots machine runbooks drill exactly-once witness chaos lab failpoints mutants bench bench-features bench-page bench-trace bench-limits bench-verify bench-restart bench-commits bench-backlog bench-backup compat copied-logs old-clients ways-out transfer-pauses strangers fuzz
 
 test-busy: ## make test-full five times in a row, while a busy loop takes each core: make test-busy ROUNDS=1
 	.ci/busy $(or $(ROUNDS),5) $(MAKE) test-full TEST_FLAGS=-count=1
@@ -253,6 +253,9 @@ old-clients: ## old client releases on Kafka and on Lockstep; a full run writes 
 
 old-clients-losses: ## those releases skip no new record after recover and each kind of restore: make old-clients-losses CLIENTS=Java ONLY=recover
 	OLD_CLIENTS='$(CLIENTS)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestOldClientsAfterALoss$$/$(ONLY)' ./e2e/releases
+
+ways-out: ## every way out of a disaster with every kind of application: make ways-out ONLY='force|leave'
+	$(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestWaysOut$$/($(ONLY))' ./e2e/waysout
 
 transfer-pauses: ## how long default producers pause in planned transfers, and a consumer of 1,000 partitions: make transfer-pauses ONLY=Consumers
 	$(GO) test -tags e2e -count=1 -v -timeout 19m -run '^TestPauses.*($(ONLY))' ./e2e/releases

@@ -75,6 +75,7 @@ func table(root fs.FS) ([]step, error) {
 		compatSteps(),
 		oldClientSteps(),
 		[]step{
+			{"ways-out", 10 * minute, kafka, "make ways-out"},
 			{"coordinators/killed", 6 * minute, clients, "LOSS_WAY='^k' make coordinators"},
 			{"coordinators/others", 8 * minute, clients, "LOSS_WAY='^[^k]' make coordinators"},
 			{"ansible", 3 * minute, "$ANSIBLE_KAFKA_ADMIN python3 micromamba " + kafka, e2e("compat", "TestAnsibleComesToRest")},
@@ -279,7 +280,7 @@ var ownSteps = []string{
 	"TestAnsibleComesToRest", "TestRunbooks", "TestTutorial", "TestDrill", "TestSick", "TestFloatingFaults", "TestFloatingBesideNetworkManagers",
 	"TestCompat", "TestCopiedLogs", "TestCoordinatorLoss", "TestCutOff", "TestLab", "TestBench", "TestBenchTrace", "TestBenchCeiling", "TestBenchBareBytes", "TestBenchBackup", "TestBenchRestart", "TestStrangers",
 	"TestOldClients", "TestClientsThroughAnUpgrade", "TestPausesInPlannedTransfers", "TestReboots", "TestMachineByHand", "TestKafkaAcceptsCertainBatches",
-	"TestExtremeTopicConfigs", "TestBenchFeatures",
+	"TestExtremeTopicConfigs", "TestBenchFeatures", "TestWaysOut",
 }
 
 // longer has the minutes of the tests of e2e that take more than two.
