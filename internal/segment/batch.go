@@ -13,9 +13,12 @@ import (
 
 // Byte positions in the header of a record batch; see package kafkawire.
 const (
-	lengthAt     = 8
-	lengthEnd    = 12
-	attributesAt = 21
+	lengthAt        = 8
+	lengthEnd       = 12
+	crcAt           = 17
+	attributesAt    = 21
+	baseTimestampAt = 27
+	maxTimestampAt  = 35
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -32,6 +35,16 @@ func Place(header kafkawire.Batch, base int64) {
 // LastOffset returns the last offset that a batch covers.
 func LastOffset(header kafkawire.Batch) int64 {
 	return header.BaseOffset() + int64(header.LastOffsetDelta())
+}
+
+// Marker returns a commit marker with an offset and a timestamp.
+func Marker(offset, timestampMs, producer int64, epoch int16) kafkawire.Batch {
+	b := kafkawire.AppendMarker(nil, producer, epoch, true)
+	Place(b, offset)
+	binary.BigEndian.PutUint64(b[baseTimestampAt:], uint64(timestampMs))
+	binary.BigEndian.PutUint64(b[maxTimestampAt:], uint64(timestampMs))
+	binary.BigEndian.PutUint32(b[crcAt:], crc32.Checksum(b[attributesAt:], castagnoli))
+	return b
 }
 
 func readMarker(header kafkawire.Batch, body []byte) (commit bool, coordinatorEpoch int32, err error) {

@@ -38,6 +38,10 @@ type Extent struct {
 	Size, LastPosition int64 // its length, and the position of its last batch
 }
 
+// CanIndex reports whether the segment's relative offsets and positions fit into the 32 bits of an index entry. Whatever writes or
+// renames a segment must check that: Kafka splits any other segment, and may later repeat the split over newer records.
+func (e Extent) CanIndex() bool { return e.End-1-e.Base <= math.MaxInt32 && e.Size <= math.MaxInt32 }
+
 // indexState is what a Builder must remember of earlier batches to index and roll a segment.
 type indexState struct {
 	EarlierSegments    int64 // the number of segments before this one in the log
@@ -85,9 +89,9 @@ func (b *Builder) Fits(header kafkawire.Batch) bool {
 	return b.Size+sizeOf(header) <= b.limits.Bytes && int64(indexBytes) <= b.limits.IndexBytes && !b.tooOldFor(header)
 }
 
-// canIndex reports whether the batch's relative offset and position fit into the 32 bits of an index entry.
+// canIndex reports whether the segment can still be indexed with the batch.
 func (b *Builder) canIndex(header kafkawire.Batch) bool {
-	return LastOffset(header)-b.Base <= math.MaxInt32 && b.Size+sizeOf(header) <= math.MaxInt32
+	return Extent{Base: b.Base, End: LastOffset(header) + 1, Size: b.Size + sizeOf(header)}.CanIndex()
 }
 
 func (b *Builder) tooOldFor(header kafkawire.Batch) bool {

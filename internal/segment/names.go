@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 )
 
@@ -30,6 +31,11 @@ const StraySuffix = "-stray"
 
 // FileName returns the name of a segment's file, or of the producer snapshot at an offset.
 func FileName(offset int64, suffix string) string { return fmt.Sprintf("%020d%s", offset, suffix) }
+
+// BaseOffset returns the base offset of a segment, which is in the name of its .log file.
+func BaseOffset(path string) (int64, error) {
+	return strconv.ParseInt(strings.TrimSuffix(filepath.Base(path), LogSuffix), 10, 64)
+}
 
 // Folder returns the path of a partition's folder.
 func Folder(logDir, topic string, partition int32) string {

@@ -39,6 +39,14 @@ func (s *Scanner) Next() bool {
 	return true
 }
 
+// LastOffset returns the last offset of the current batch. A message set in an older format has that in place of its base offset.
+func (s *Scanner) LastOffset() int64 {
+	if s.Header.Magic() < 2 {
+		return s.Header.BaseOffset()
+	}
+	return LastOffset(s.Header)
+}
+
 // AppendBatch reads the current batch, and appends it to dst.
 func (s *Scanner) AppendBatch(dst []byte) ([]byte, error) {
 	n := len(dst)

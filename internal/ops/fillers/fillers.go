@@ -53,7 +53,8 @@ func Remove(ctx context.Context, dir string, progress func(done, total int)) (Re
 			later = laterSegments{}
 		}
 		named := later.endsEmpty
-		n, err := later.removeFrom(ctx, path)
+		startsLog := done == len(segments)-1 || filepath.Dir(segments[done+1]) != filepath.Dir(path)
+		n, err := later.removeFrom(ctx, path, startsLog)
 		if err != nil {
 			return r, fmt.Errorf("segment %s: %w", path, err)
 		}

@@ -19,7 +19,7 @@ import (
 // filler is the position of a filler in a segment, and what replaces it.
 type filler struct {
 	at, size    int64
-	replacement []byte // empty, unless the log ends with the filler
+	replacement []byte // empty, unless the log ends with the filler or would start later without it
 }
 
 // maxFillerBytes is an upper bound on a filler's size, even after the log cleaner has rewritten it.
@@ -29,7 +29,9 @@ const maxFillerBytes = 16 << 20
 type content struct {
 	fillers   []filler // those that must change
 	batches   int
-	endsEmpty bool // the log's last batch is a filler that is, or becomes, an empty batch
+	first     kafkawire.Batch // the header of the first batch
+	end       int64           // the offset after the last batch; 0 if there is none
+	endsEmpty bool            // the log's last batch is a filler that is, or becomes, an empty batch
 }
 
 // find scans a segment's batch headers for fillers. Like Kafka, it stops at the first invalid batch. endsLog says that no later
@@ -38,7 +40,11 @@ func find(ctx context.Context, f io.ReaderAt, size int64, endsLog bool) (c conte
 	var last kafkawire.Batch // nil unless the last batch so far is a filler
 	s := segment.NewScanner(f, 0, size)
 	for ctx.Err() == nil && s.Next() {
+		if c.batches == 0 {
+			c.first = bytes.Clone(s.Header)
+		}
 		c.batches++
+		c.end = s.LastOffset() + 1
 		last = nil
 		if s.Size > maxFillerBytes || !s.Header.MayBeFiller() && s.Header.Count() != 0 {
 			continue
@@ -68,13 +74,18 @@ func find(ctx context.Context, f io.ReaderAt, size int64, endsLog bool) (c conte
 // laterSegments is what is known of the segments that follow one in its partition.
 type laterSegments struct {
 	next        string // the path of the first of them; empty if there is none
+	nextEnd     int64  // its content.end
 	haveBatches bool
 	endsEmpty   bool // as in content
 }
 
 // removeFrom removes the fillers from the segment before l, and adds that segment to l. The indexes are deleted before a segment is
 // replaced, so that after a crash Kafka rebuilds them for whichever version of it exists.
-func (l *laterSegments) removeFrom(ctx context.Context, path string) (removed int, err error) {
+func (l *laterSegments) removeFrom(ctx context.Context, path string, startsLog bool) (removed int, err error) {
+	base, err := segment.BaseOffset(path)
+	if err != nil {
+		return 0, err
+	}
 	old, err := os.Open(path)
 	if err != nil {
 		return 0, err
@@ -90,17 +101,27 @@ func (l *laterSegments) removeFrom(ctx context.Context, path string) (removed in
 	}
 
 	later, found := *l, c.fillers
-	*l = laterSegments{next: path, haveBatches: later.haveBatches || c.batches > 0, endsEmpty: later.endsEmpty || c.endsEmpty}
+	*l = laterSegments{next: path, nextEnd: c.end, haveBatches: later.haveBatches || c.batches > 0, endsEmpty: later.endsEmpty || c.endsEmpty}
 	switch {
 	case len(found) == 0:
 		return 0, nil
-	case len(found) == c.batches && later.haveBatches:
-		// Kafka's lookup by timestamp would end in an empty segment, and without the first segment the log would start later.
-		// So the next segment takes this one's name.
+	case len(found) < c.batches || !later.haveBatches: // a batch remains
+
+	// No empty segment may remain, because Kafka's lookup by timestamp would end in it.
+	case segment.Extent{Base: base, End: later.nextEnd}.CanIndex():
+		// The next segment takes this one's name, so these offsets stay in range for as long as its records are retained.
+		l.nextEnd = later.nextEnd
 		if err := removeIndexes(later.next, segment.TxnIndexSuffix); err != nil {
 			return 0, err
 		}
 		return len(found), replace(path, later.next)
+	case startsLog:
+		// Without its first segment the log would start later, and a consumer that waits here would be out of range.
+		producer := max(c.first.ProducerID(), ^c.first.ProducerID()) // it may be masked
+		found[0].replacement = segment.Marker(c.first.BaseOffset(), info.ModTime().UnixMilli(), producer, c.first.ProducerEpoch())
+	default:
+		*l = later
+		return len(found), removeSegment(path)
 	}
 
 	rewritten := path + ".lockstep" // Kafka ignores such a name
@@ -116,6 +137,17 @@ func replace(path, with string) error {
 		return err
 	}
 	if err := os.Rename(with, path); err != nil {
+		return err
+	}
+	return durable.Sync(filepath.Dir(path))
+}
+
+// removeSegment deletes a segment. Kafka reads past the offsets between two segments.
+func removeSegment(path string) error {
+	if err := removeIndexes(path, segment.TxnIndexSuffix); err != nil {
+		return err
+	}
+	if err := os.Remove(path); err != nil {
 		return err
 	}
 	return durable.Sync(filepath.Dir(path))
