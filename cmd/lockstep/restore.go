@@ -53,8 +53,8 @@ too. --all also restores the ACLs, quotas and SCRAM users that the cluster does 
 is overwritten. Small topics are restored first, and clients see each topic as soon as it is
 complete.
 
-Under the old name, new records get offsets above those that were lost, so that no consumer skips
-a new record. The offsets in between stay unused.
+New records get offsets above all that a topic of the same name has used, so that no consumer
+skips a new record. The offsets in between stay unused, and the plan shows the first new offsets.
 
 The command prints its plan and asks for confirmation. It refuses a plan that does not fit on
 every broker's disk, or that brings protected topics into a cluster without an authorizer. The
@@ -98,7 +98,7 @@ func (f *restoreFlags) addRestoreFlags(cmd *cobra.Command) {
 		"their records")
 	set.StringArrayVar(&f.configs, "topic-config", nil, "override a topic config, such as retention.ms=-1; may be repeated")
 	set.Int64Var(&f.skipOffsets, "skip-offsets", 0, "leave exactly this many offsets unused at the end of each partition; default: "+
-		"enough that no consumer skips a new record, and none with --as")
+		"enough that no consumer skips a new record")
 	set.StringVar(&f.lostAt, "lost-at", "", "a time after which the lost cluster certainly took no records, written as for --at; it "+
 		"shortens the gap in the offsets; default: now")
 	set.BoolVar(&o.AcceptOpenTopics, "accept-open-topics", false, "restore topics although they lose the protection of their ACLs, as "+
@@ -234,7 +234,9 @@ func printPlan(w io.Writer, p *restore.Plan) error {
 		fmt.Fprintf(w, "and %d more, which -o json lists\n", more)
 	}
 	printCost(w, p)
-	printOffsetGap(w, p.OffsetGap)
+	if err := printOffsetGap(w, p); err != nil {
+		return err
+	}
 	if p.Request.Topic == "" {
 		fmt.Fprintf(w, "the point has %d ACLs, %d quotas, %d SCRAM users\n", p.ACLs, p.Quotas, p.Users)
 	}
@@ -270,12 +272,14 @@ func printCost(w io.Writer, p *restore.Plan) {
 	fmt.Fprintln(w)
 }
 
-func printOffsetGap(w io.Writer, g restore.GapSummary) {
+func printOffsetGap(w io.Writer, p *restore.Plan) error {
+	g := p.OffsetGap
 	if g.Offsets() == 0 {
-		return
+		return nil
 	}
 
-	fmt.Fprintf(w, "a gap of %d offsets precedes the new records; writing it takes about %s of that time\n", g.Offsets(), progress.Estimate(g.Seconds))
+	fmt.Fprintf(w, "a gap of %d offsets precedes the new records; a broker needs about %s for it, when they arrive\n",
+		g.Offsets(), progress.Estimate(g.Seconds))
 	estimate := fmt.Sprintf("are an estimate for up to %s after the last known log ends, from a peak of %.0f records a second in a partition",
 		progress.Estimate(g.LostSeconds), g.Rate)
 	for _, part := range []struct {
@@ -291,6 +295,12 @@ func printOffsetGap(w io.Writer, g restore.GapSummary) {
 			fmt.Fprintf(w, "  %d %s\n", part.offsets, part.source)
 		}
 	}
+
+	firstNew := make(map[string][]int64)
+	for _, t := range p.Topics {
+		firstNew[t.Name] = t.FirstNewOffsets
+	}
+	return printFirstNewOffsets(w, firstNew)
 }
 
 // awaitRestore keeps waiting through a restart of the node.

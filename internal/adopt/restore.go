@@ -50,6 +50,7 @@ type Restored struct {
 	Name         string
 	Point        string  // the name of the restore point
 	Ends         []int64 // by partition
+	FirstNew     []int64 // by partition: the offset of the next record
 	Config       map[string]string
 	Factor       int32 // as in fsm.CatalogTopic
 	Offsets      []fsm.AdoptedOffset
@@ -212,6 +213,9 @@ func (a *Adopter) AdoptRestored(ctx context.Context, t Restored) error {
 		return fmt.Errorf("%w: %s", ErrNotAdoptable, scan.Problem)
 	case !slices.EqualFunc(scan.Partitions, t.Ends, func(p fsm.AdoptedPartition, end int64) bool { return p.End == end }):
 		return errors.New("the broker has lost some of what it was given") // the retry rewrites it
+	}
+	for n, first := range t.FirstNew {
+		reserve(&scan.Partitions[n], first-t.Ends[n])
 	}
 	command := fsm.AdoptTopic{Topic: reserved.Topic, Name: t.Name, Groups: a.cfg.Groups, Config: t.Config, Offsets: t.Offsets, GroupConfigs: t.GroupConfigs,
 		LastProducer: t.LastProducer, Adopted: &fsm.Adopted{Sources: []string{cmp.Or(scan.CopyID, foreigntopics.NoCopy)}, Partitions: scan.Partitions, Transactions: scan.Transactions}}

@@ -21,6 +21,9 @@ type endsStore struct {
 	archive *archive.Archive
 	last    map[string]format.Name // by folder
 	states  map[string]*format.State
+
+	name     string // of the topic in the next points
+	reserved int64  // its partitions' ReservedEnd
 }
 
 const (
@@ -41,8 +44,8 @@ func (s *endsStore) point(folder string, at int64, id uint64, ends ...int64) for
 	state := &format.State{Topics: map[uint64]format.Topic{}, Partitions: map[format.TP]format.Partition{}}
 	for n, end := range ends {
 		tp := format.TP{Topic: id, Partition: int32(n)}
-		state.Topics[id] = format.Topic{Name: "orders", Partitions: int32(len(ends))}
-		state.Partitions[tp] = format.Partition{Start: end, End: end, StoredEnd: end, FullyStored: true}
+		state.Topics[id] = format.Topic{Name: s.name, Partitions: int32(len(ends))}
+		state.Partitions[tp] = format.Partition{Start: end, End: end, ReservedEnd: s.reserved, StoredEnd: end, FullyStored: true}
 		if end == noLeader {
 			state.Partitions[tp] = format.Partition{End: before.Partitions[tp].End}
 		}
@@ -67,18 +70,18 @@ func (s *endsStore) busy() {
 
 func newEndsStore(t *testing.T) *endsStore {
 	memory, a := newMemoryStore()
-	return &endsStore{t: t, memory: memory, archive: a, last: map[string]format.Name{}, states: map[string]*format.State{}}
+	return &endsStore{t: t, name: "orders", memory: memory, archive: a, last: map[string]format.Name{}, states: map[string]*format.State{}}
 }
 
 // firstNewOffsets plans a restore of the old cluster's point at second 10, unless the request has another.
-func (s *endsStore) firstNewOffsets(req restore.Request, target restore.Target) (offsets []int64) {
+func (s *endsStore) firstNewOffsets(req restore.Request, target restore.Target) []int64 {
 	s.t.Helper()
 	req.Topic = "orders"
 	if req.Cluster == "" {
 		req.Cluster = oldFolder
 		req.At = second(10)
 	}
-	p, state, err := restore.MakePlan(s.t.Context(), s.archive, req, target)
+	p, _, err := restore.MakePlan(s.t.Context(), s.archive, req, target)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -87,13 +90,7 @@ func (s *endsStore) firstNewOffsets(req restore.Request, target restore.Target) 
 	if got := p.OffsetGap.Offsets(); got != topic.SkippedOffsets() {
 		s.t.Errorf("the plan explains %d offsets, and skips %v", got, topic.Skipped)
 	}
-	for n := range topic.Partitions {
-		offsets = append(offsets, state.Partitions[format.TP{Topic: topic.ID, Partition: n}].End)
-		if topic.Skipped != nil {
-			offsets[n] += topic.Skipped[n]
-		}
-	}
-	return offsets
+	return topic.FirstNewOffsets
 }
 
 func busyFor(seconds int64) int64 { return offsetgap.Bound(10_000, time.Duration(seconds)*time.Second) }
@@ -172,6 +169,27 @@ func TestFirstNewOffset(t *testing.T) {
 		{name: "an unrelated cluster shares the store", target: otherCluster(10), want: []int64{100_000 + busyFor(0)},
 			later: func(s *endsStore) { s.point("staging-0000000000000009", 100, 1, 900_000_000) }},
 		{name: "another name", request: restore.Request{As: "copy"}, target: otherCluster(day), want: []int64{100_000}},
+		{name: "a deleted name", request: restore.Request{As: "copy"}, want: []int64{100_700},
+			target: ownCluster(day, fsm.FinalEnds{Topic: 0, Name: "copy", Ends: []int64{100_700, 9}})},
+		{name: "a deleted name with a shorter log", request: restore.Request{As: "copy"}, want: []int64{100_000},
+			target: ownCluster(day, fsm.FinalEnds{Topic: 2, Name: "copy", Ends: []int64{50}})},
+		{name: "a name that only the backup knows", request: restore.Request{As: "copy"}, target: otherCluster(80),
+			want: []int64{700_000 + offsetgap.Bound(0, time.Minute)},
+			later: func(s *endsStore) {
+				s.name = "copy"
+				s.point(oldFolder, 20, 2, 700_000)
+			}},
+		{name: "a recovery has reserved offsets", target: otherCluster(20), want: []int64{900_000_000 + busyFor(0)},
+			later: func(s *endsStore) {
+				s.reserved = 900_000_000
+				s.point(oldFolder, 20, 1, 100_000)
+			}},
+		{name: "the gap is no rate when it is written", target: otherCluster(30), want: []int64{900_000_005 + busyFor(0)},
+			later: func(s *endsStore) {
+				s.reserved = 900_000_000
+				s.point(oldFolder, 20, 1, 100_000)
+				s.point(oldFolder, 30, 1, 900_000_005)
+			}},
 		{name: "the old name with --as", request: restore.Request{As: "orders"}, target: otherCluster(10), want: []int64{100_000 + busyFor(0)}},
 		{name: "no gap", request: restore.Request{SkipOffsets: new(int64(0))}, target: ownCluster(day, deleted(1, 100_200, 7)), want: []int64{100_000}},
 		{name: "a given gap", request: restore.Request{SkipOffsets: new(int64(5))}, target: otherCluster(day), want: []int64{100_005}},
@@ -189,15 +207,15 @@ func TestFirstNewOffset(t *testing.T) {
 	}
 }
 
-// The cluster that was restored first wrote records at the old rate, and was lost before it had a backup.
+// The cluster that was restored first took a burst of records, and was lost before it had a backup.
 func TestLaterRestoreOfASlowTopicEndsHigher(t *testing.T) {
 	s := newEndsStore(t)
 	s.point(oldFolder, 0, 1, 0)
 	s.point(oldFolder, 10, 1, 100)
 
 	first := s.firstNewOffsets(restore.Request{}, restore.Target{Now: second(100)})[0]
-	again := s.firstNewOffsets(restore.Request{}, restore.Target{Now: second(700)})[0]
-	if used := first + 600*10; again < used {
+	again := s.firstNewOffsets(restore.Request{}, restore.Target{Now: second(115)})[0]
+	if used := first + 500; again < used {
 		t.Errorf("the second restore continues at offset %d, and the first cluster has used the offsets below %d", again, used)
 	}
 }

@@ -37,6 +37,7 @@ type targetMetadata struct {
 	groupConfigs  map[string]map[string]string
 	adoptedTopics map[string]adoptedTopic
 	finalEnds     []fsm.FinalEnds
+	featureLevel  int
 	authorizer    fsm.Authorizer
 	hasNoTopics   bool
 	isShareGroup  map[string]bool // by group name; it has every existing group
@@ -46,6 +47,7 @@ func (r *Restorer) readTargetMetadata(ctx context.Context) (meta targetMetadata,
 	err = r.cfg.Access.ReadCatalog(ctx, func(c *fsm.Catalog) {
 		meta = targetMetadata{access: c.Access.Clone(), groupConfigs: maps.Clone(c.Consumers.Configs),
 			adoptedTopics: make(map[string]adoptedTopic), hasNoTopics: len(c.Topics) == 0, finalEnds: c.FinalEnds(), authorizer: c.Authorizer}
+		meta.featureLevel = c.FeatureLevel
 		meta.isShareGroup = make(map[string]bool, len(c.Consumers.Groups))
 		for name, g := range c.Consumers.Groups {
 			meta.isShareGroup[name] = g.Shared != nil

@@ -34,9 +34,6 @@ func (p *Plan) Refusal() error {
 		return errors.New(p.Exposure)
 	case !p.TooLarge:
 		return nil
-	case p.OffsetGap.Estimated > 0 && p.Space-p.OffsetGap.Estimated/fillerOffsetsPerByte <= p.FreeSpace:
-		return fmt.Errorf("%w; the estimated gap takes %s, and is smaller if --lost-at says when the old cluster stopped", ErrTooLarge,
-			progress.Bytes(p.OffsetGap.Estimated/fillerOffsetsPerByte))
 	case p.Space-p.CompactableBytes <= p.FreeSpace:
 		return fmt.Errorf("%w; compacted topics take %s with their superseded records, which --compact leaves out", ErrTooLarge, progress.Bytes(p.CompactableBytes))
 	}
@@ -62,7 +59,7 @@ func (r FreeSpace) shortage(bytes int64) string {
 // every offset of a compacted topic is empty, and that another topic has at most one record per byte.
 func estimateEmptyOffsets(s *format.State, t Topic) (n int64) {
 	for p := range t.Partitions {
-		n += s.Partitions[format.TP{Topic: t.ID, Partition: p}].Start + t.skipped(p)
+		n += s.Partitions[format.TP{Topic: t.ID, Partition: p}].Start
 	}
 	config := make(map[string]string)
 	maps.Copy(config, s.Cluster.Defaults)
@@ -141,14 +138,12 @@ func spaceOf(topics []Topic, asSegments bool) (bytes int64) {
 func (p *Plan) estimateCost(s *format.State, target Target) {
 	p.Segments, p.CopySegments = target.Segments, target.HasOtherBrokers && target.CopySegments
 
+	p.OffsetGap.Seconds = copytime.Work{Fillers: p.OffsetGap.Offsets()}.ByProduce().Seconds()
+
 	var padding copytime.Work
 	for i := range p.Topics {
 		t := &p.Topics[i]
 		t.setFillerEstimates(s)
-		withoutGap := *t
-		withoutGap.Skipped = nil
-		withoutGap.setFillerEstimates(s)
-		p.OffsetGap.Seconds += t.seconds(p.Segments) - withoutGap.seconds(p.Segments)
 		padding.Fillers += t.Fillers
 		p.Seconds += t.seconds(p.Segments)
 		if target.HasOtherBrokers {

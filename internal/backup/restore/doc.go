@@ -14,9 +14,11 @@
 // of each other count as one, and the plan suggests the point before the first of them. A mass deletion is one of more than half
 // of the topics that are not internal. A topic that clients have recreated counts as deleted until it reaches its old offsets.
 //
-// Under its old name, a topic continues above the offsets that clients may have seen (offsetgap.go). The plan fixes the size of
-// each partition's gap, so that every attempt writes the same log. A topic that was protected by an authorizer becomes visible only
-// while the cluster requires one, and only after every node enforces the restored ACLs (authorizer.go).
+// A topic continues above the offsets that clients may have seen under its name (offsetgap.go). The plan fixes each partition's gap,
+// and the adoption reserves it, so the restored log ends where it did at the point.
+//
+// A topic that was protected by an authorizer becomes visible only while the cluster requires one, and only after every node
+// enforces the restored ACLs (authorizer.go).
 //
 // A plan's figures are estimates. The size of batches comes from a sample of the 32 largest topics, and the speed of the store is
 // unknown. A broker that is down, or that does not report its free space, is not counted. The plan adds up a broker's log

@@ -108,7 +108,6 @@ func (a *attempt) appendToFiles(ctx context.Context, partitions []stagedPartitio
 			return out.Append(it.Base, head, body)
 		})
 		logs[at].AllowGaps = p.topic.keepsGaps()
-		logs[at].Skip = p.topic.skipped(p.number)
 	}
 	return a.replay(ctx, logs)
 }

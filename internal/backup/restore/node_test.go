@@ -152,7 +152,7 @@ func (s *testNode) backUp(log backedUp) {
 		}
 	}
 
-	name := format.Name{Generation: &format.Generation{ClusterFolder: "c", Number: 1}}.Next(time.Now(), true)
+	name := format.Name{Generation: &format.Generation{ClusterFolder: "c-0000000000000001", Number: 1, BeganMs: 1}}.Next(time.Now(), true)
 	object := must(w.Finish(name, &format.Header{Changes: s.state.ChangesSince(new(format.State))}, nil))
 	if err := s.cfg.Archive.Store.Put(s.t.Context(), name.String(), object); err != nil {
 		s.t.Fatal(err)

@@ -12,8 +12,9 @@ import (
 	"lockstep/internal/replica/offsetgap"
 )
 
-// A consumer may have read beyond the restore point, and keeps its position. Under the old name, each partition therefore
-// continues above every offset that a topic of this name can have used since the point.
+// A consumer may have read beyond the restore point, and keeps its position. Each partition therefore continues above
+// every offset that a topic of the restored name can have used since the point. The restore only reserves these offsets; see
+// fsm.ReserveOffsets.
 
 // GapSummary says where the unused offsets of a plan come from. The counts are summed over all partitions.
 type GapSummary struct {
@@ -26,7 +27,7 @@ type GapSummary struct {
 	LostSeconds float64 `json:"lost_seconds,omitempty"`
 	Rate        float64 `json:"rate,omitempty"`
 
-	Seconds float64 `json:"seconds,omitempty"` // the part of Cost.Seconds that writing the gap takes
+	Seconds float64 `json:"seconds,omitempty"` // how long a broker needs to write all gaps, each with the partition's next batch
 }
 
 // Offsets returns the size of all gaps together.
@@ -48,9 +49,28 @@ func (t Topic) SkippedOffsets() (sum int64) {
 	return sum
 }
 
-// logEnd returns the offset of the first new record.
-func (t Topic) logEnd(s *format.State, partition int32) int64 {
+// firstNewOffset returns the offset of a partition's first new record.
+func (t Topic) firstNewOffset(s *format.State, partition int32) int64 {
 	return s.Partitions[t.tp(partition)].End + t.skipped(partition)
+}
+
+// errLevelTooLow refuses a plan with a gap during a rolling upgrade.
+var errLevelTooLow = fmt.Errorf("the gap in the offsets needs feature level %d: upgrade or remove the nodes that run an earlier release, "+
+	"or restore under a new name with --as", fsm.ReservedOffsetsLevel)
+
+// noteFirstNewOffsets sets each topic's FirstNewOffsets. It refuses a gap that no partition can reserve.
+func (p *Plan) noteFirstNewOffsets(s *format.State) error {
+	for i := range p.Topics {
+		t := &p.Topics[i]
+		for n := range t.Partitions {
+			if t.skipped(n) > fsm.MaxReservedOffsets {
+				return fmt.Errorf("partition %d of topic %s needs a gap of %d offsets, and at most %d are possible: restore a later point, "+
+					"or under a new name with --as", n, t.Name, t.skipped(n), int64(fsm.MaxReservedOffsets))
+			}
+			t.FirstNewOffsets = append(t.FirstNewOffsets, t.firstNewOffset(s, n))
+		}
+	}
+	return nil
 }
 
 // skipRequested gives each partition the gap that the operator has asked for.
@@ -69,9 +89,6 @@ func (p *Plan) planOffsetGaps(ctx context.Context, a *archive.Archive, chosen *a
 		p.skipRequested()
 		return nil
 	}
-	if p.Request.As != "" && p.Request.As != p.Request.Topic {
-		return nil
-	}
 
 	logs, err := a.Logs(ctx, chosen, p.names(), target.Folder)
 	if err != nil {
@@ -81,6 +98,7 @@ func (p *Plan) planOffsetGaps(ctx context.Context, a *archive.Archive, chosen *a
 	for i := range p.Topics {
 		t := &p.Topics[i]
 		h := nameHistory{topic: t, point: point, logs: logs[t.Name], target: target, lostAt: p.Request.LostAt}
+		h.renamed = t.Name != chosen.State.Topics[t.ID].Name
 		if err := h.checkLostAt(); err != nil {
 			return err
 		}
@@ -122,13 +140,8 @@ type oldEnd struct {
 
 func (e oldEnd) bound() int64 { return e.offset + e.margin }
 
-// estimateEnd adds a margin that grows with the lost time even for a slow partition. A cluster that was restored from a point may be
-// lost before it has a backup, and the next restore from that point must then end above the first one and its new records. The same
-// holds for a recovered cluster, whose gaps are rounded up.
 func estimateEnd(offset int64, rate float64, lost time.Duration) oldEnd {
-	lost = max(lost, 0)
-	growing := min(offsetgap.Min+2*max(rate, 1)*lost.Seconds(), offsetgap.Max)
-	return oldEnd{offset: offset, margin: max(offsetgap.Bound(rate, lost), int64(growing)), lost: lost, rate: rate}
+	return oldEnd{offset: offset, margin: offsetgap.Bound(rate, lost), lost: max(lost, 0), rate: rate}
 }
 
 // nameHistory is what the backup and the catalog know about the topics that have had a restored topic's name.
@@ -138,6 +151,8 @@ type nameHistory struct {
 	logs   []*archive.TopicLogs
 	target Target
 	lostAt time.Time // see Request
+	// renamed means that the topic gets another name than it had. It then continues none of that name's topics, and all of them count.
+	renamed bool
 }
 
 func (h nameHistory) checkLostAt() error {
@@ -161,7 +176,7 @@ func (h nameHistory) oldEnds(s *format.State) []oldEnd {
 	later := h.laterTopics()
 	for _, ends := range later {
 		// A topic that a client has recreated has the default number of partitions, which says nothing about the restored one.
-		if added := len(ends) - len(highest); added > 0 && continues(ends, atPoint) {
+		if added := len(ends) - len(highest); added > 0 && !h.renamed && continues(ends, atPoint) {
 			highest = append(highest, make([]oldEnd, added)...)
 		}
 	}
@@ -222,6 +237,9 @@ func (h nameHistory) laterTopics() (all [][]oldEnd) {
 }
 
 func (h nameHistory) isLater(folder string, topic uint64, lastSeen time.Time) bool {
+	if h.renamed {
+		return true
+	}
 	if folder == h.point.Generation.ClusterFolder {
 		return topic >= h.topic.ID
 	}

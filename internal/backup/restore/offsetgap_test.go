@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -8,6 +9,8 @@ import (
 	"testing"
 
 	"lockstep/fsm"
+	"lockstep/internal/adopt"
+	"lockstep/internal/backup/format"
 )
 
 func TestPlansOfRelease140KeepTheirGap(t *testing.T) {
@@ -33,11 +36,70 @@ func TestStoredPlanFixesTheGap(t *testing.T) {
 	}
 }
 
-func TestSegmentFilesEndInTheGap(t *testing.T) {
-	for policy, want := range map[string]string{"delete": "loaded from 0: 0+2 [2+500]", "compact": "loaded from 0: 0+2 [501+1]"} {
-		s := newTestNode(t, backedUp{policy: policy, partitions: 2, start: 10, end: 12, batches: []int64{10}})
-		s.plan.Topics[0].Skipped = []int64{500, 500}
-		s.expect(want)
+func TestRestoredLogsDoNotEndInTheGap(t *testing.T) {
+	for _, policy := range []string{"delete", "compact"} {
+		for segments, want := range map[bool]string{true: "loaded from 0: 0+2", false: "produced: 0+2"} {
+			s := newTestNode(t, backedUp{policy: policy, partitions: 2, end: 2, batches: []int64{0}})
+			s.plan.Topics[0].Skipped = []int64{500, 500}
+			s.restart(segments)
+			s.expect(want)
+			if got := s.adopted(); !slices.Equal(got.Ends, []int64{2, 2}) || !slices.Equal(got.FirstNew, []int64{502, 502}) {
+				t.Errorf("the logs end at %v, and continue at %v", got.Ends, got.FirstNew)
+			}
+		}
+	}
+}
+
+// lastAdoption remembers the topic that a restore adopts.
+type lastAdoption struct {
+	Adopter
+	restored *adopt.Restored
+}
+
+func (a lastAdoption) AdoptRestored(_ context.Context, t adopt.Restored) error {
+	*a.restored = t
+	return nil
+}
+
+func (s *testNode) adopted() (restored adopt.Restored) {
+	s.t.Helper()
+	s.plan.Point = s.chain[0].String()
+	s.cfg.Adopter = lastAdoption{s.cfg.Adopter, &restored}
+	if err := s.adopt(s.t.Context(), s.plan.Topics[0]); err != nil {
+		s.t.Fatal(err)
+	}
+	return restored
+}
+
+func TestRestoreOfRelease150ResumesInsideItsGap(t *testing.T) {
+	s := newTestNode(t, backedUp{policy: "delete", partitions: 1, end: 200, batches: []int64{0}})
+	s.restart(false)
+	s.expect("produced: 0+2 [2+198]")
+
+	// The point ends at offset 2, so the fillers are the beginning of the gap.
+	s.state.Partitions[s.plan.Topics[0].tp(0)] = format.Partition{End: 2, StoredEnd: 2, Run: 1, FullyStored: true}
+	s.plan.Topics[0].Skipped = []int64{500}
+	if err := s.restore(); err != nil {
+		t.Fatal(err)
+	}
+	if got := s.adopted(); !slices.Equal(got.Ends, []int64{200}) || !slices.Equal(got.FirstNew, []int64{502}) {
+		t.Errorf("the log ends at %v, and continues at %v", got.Ends, got.FirstNew)
+	}
+}
+
+func TestRestoredOffsetsEndWithTheLog(t *testing.T) {
+	at := format.GroupTP{Group: "shop", TP: format.TP{Topic: 1}}
+	s := &format.State{Partitions: map[format.TP]format.Partition{at.TP: {End: 100, ReservedEnd: 1000}},
+		Offsets: map[format.GroupTP]format.Offset{at: {Offset: 150}}, ShareOffsets: map[format.GroupTP]int64{at: 160}}
+	if got := committedOffsets(s)[1]; got[0].Offset != 100 || got[1].Offset != 100 {
+		t.Errorf("the offsets are %+v", got)
+	}
+}
+
+func TestGapThatCannotBeReservedIsRefused(t *testing.T) {
+	p := &Plan{Topics: []Topic{{Name: "t", Partitions: 1, Skipped: []int64{fsm.MaxReservedOffsets + 1}}}}
+	if err := p.noteFirstNewOffsets(new(format.State)); err == nil {
+		t.Error("the plan is accepted, although its adoption would be rejected")
 	}
 }
 

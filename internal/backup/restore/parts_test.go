@@ -29,9 +29,9 @@ func TestFillersAreCounted(t *testing.T) {
 	s := &format.State{Topics: map[uint64]format.Topic{1: {}, 2: {Config: map[string]string{"cleanup.policy": "compact"}}},
 		Partitions: map[format.TP]format.Partition{{Topic: 1}: {Start: 500}, {Topic: 1, Partition: 1}: {Start: 700}}}
 	for want, topic := range map[int64]Topic{
-		1200 + 2*5:     {ID: 1, Partitions: 2, Offsets: 10, Bytes: 1000},
-		500 + 5 + 9000: {ID: 1, Partitions: 1, Offsets: 10_000, Bytes: 1000},
-		5 + 900:        {ID: 2, Partitions: 1, Offsets: 900, Bytes: 1000},
+		1200:       {ID: 1, Partitions: 2, Offsets: 10, Bytes: 1000},
+		500 + 9000: {ID: 1, Partitions: 1, Offsets: 10_000, Bytes: 1000},
+		900:        {ID: 2, Partitions: 1, Offsets: 900, Bytes: 1000},
 	} {
 		topic.Skipped = slices.Repeat([]int64{5}, int(topic.Partitions))
 		if got := estimateEmptyOffsets(s, topic); got != want {
@@ -77,7 +77,7 @@ func TestPartitionsArePaddedRoundRobin(t *testing.T) {
 	for n := range int32(3) {
 		at := format.TP{Topic: 1, Partition: n}
 		s.Partitions[at], written[at] = format.Partition{Start: start, End: start}, 0
-		logs[at] = &Log{Skip: start, Append: func(partlog.Item) error {
+		logs[at] = &Log{Append: func(partlog.Item) error {
 			if written[at] > slices.Min(slices.Collect(maps.Values(written))) {
 				return fmt.Errorf("partition %d is ahead: %v", n, written)
 			}
@@ -89,7 +89,7 @@ func TestPartitionsArePaddedRoundRobin(t *testing.T) {
 		t.Fatal(err)
 	}
 	for at, l := range logs {
-		if l.End != 2*start {
+		if l.End != start {
 			t.Errorf("%v ends at offset %d", at, l.End)
 		}
 	}

@@ -91,6 +91,8 @@ type Topic struct {
 	RereadBytes int64 `json:"reread_bytes,omitempty"`
 	// Skipped is the number of offsets that each partition leaves unused after the restore point's log end. nil means none.
 	Skipped []int64 `json:"skipped,omitempty"`
+	// FirstNewOffsets are the offsets of the partitions' next records, for the operator. A stored plan may lack them.
+	FirstNewOffsets []int64 `json:"first_new_offsets,omitempty"`
 }
 
 func (t Topic) tp(partition int32) format.TP {
@@ -173,6 +175,9 @@ func MakePlan(ctx context.Context, a *archive.Archive, req Request, target Targe
 	}
 	p.addTopics(state, ids, target.Defaults)
 	if err := p.planOffsetGaps(ctx, a, chosen, target); err != nil {
+		return nil, nil, err
+	}
+	if err := p.noteFirstNewOffsets(state); err != nil {
 		return nil, nil, err
 	}
 	p.pinCompaction(target)

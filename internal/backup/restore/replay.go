@@ -23,8 +23,6 @@ type Log struct {
 	LogAppendTime bool  // whether the topic's message.timestamp.type is LogAppendTime
 	// AllowGaps means that Append accepts a batch beyond the log end offset. Only an empty last offset then needs a filler.
 	AllowGaps bool
-	// Skip is the number of empty offsets that follow the restore point's log end.
-	Skip int64
 	// Append receives the batches in offset order.
 	Append func(partlog.Item) error
 
@@ -86,7 +84,7 @@ func Replay(ctx context.Context, a *archive.Archive, chain []archive.Point, s *f
 		}
 		reportProgress(f.Frame)
 	}
-	return fillAll(logs, func(at format.TP) int64 { return s.Partitions[at].End + logs[at].Skip })
+	return fillAll(logs, func(at format.TP) int64 { return s.Partitions[at].End })
 }
 
 // fillAll pads the logs round-robin, so that the broker can write them in parallel.

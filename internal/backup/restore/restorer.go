@@ -184,6 +184,9 @@ func (r *Restorer) Plan(ctx context.Context, req Request) (*Plan, error) {
 		}
 		return nil, err
 	}
+	if p.OffsetGap.Offsets() > 0 && meta.featureLevel < fsm.ReservedOffsetsLevel {
+		return nil, errLevelTooLow
+	}
 	if err := r.planRules(ctx, p, state, meta); err != nil {
 		return nil, err
 	}

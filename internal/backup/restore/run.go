@@ -220,12 +220,15 @@ func (r *Restorer) resolvePending(ctx context.Context, p *Plan) (todo []Topic, n
 	return todo, nameErr, r.markFinished(ctx, p, finished)
 }
 
+// committedOffsets returns the groups' offsets by topic. One that lay among reserved offsets is lowered to the log end offset.
 func committedOffsets(s *format.State) map[uint64][]fsm.AdoptedOffset {
 	all := make(map[uint64][]fsm.AdoptedOffset)
 	for at, o := range s.Offsets {
-		all[at.Topic] = append(all[at.Topic], fsm.AdoptedOffset{Group: []byte(at.Group), Partition: at.Partition, Offset: o.Offset, Metadata: []byte(o.Metadata)})
+		offset := min(o.Offset, s.Partitions[at.TP].End)
+		all[at.Topic] = append(all[at.Topic], fsm.AdoptedOffset{Group: []byte(at.Group), Partition: at.Partition, Offset: offset, Metadata: []byte(o.Metadata)})
 	}
 	for at, start := range s.ShareOffsets {
+		start = min(start, s.Partitions[at.TP].End)
 		all[at.Topic] = append(all[at.Topic], fsm.AdoptedOffset{Group: []byte(at.Group), Partition: at.Partition, Offset: start, Share: true})
 	}
 	return all
@@ -247,13 +250,16 @@ func (a *attempt) adopt(ctx context.Context, t Topic) error {
 	}
 	restored.Logs = foreigntopics.RestoredLogs{Gaps: t.keepsGaps(), Loaded: loaded}
 
-	starts, _, err := r.cfg.Broker.LogEnds(ctx, t.Name, t.Partitions)
+	starts, ends, err := r.cfg.Broker.LogEnds(ctx, t.Name, t.Partitions)
 	if err != nil {
 		return err
 	}
 	for n := range t.Partitions {
 		part := s.Partitions[t.tp(n)]
-		restored.Ends = append(restored.Ends, t.logEnd(s, n))
+		first := t.firstNewOffset(s, n)
+		restored.FirstNew = append(restored.FirstNew, first)
+		// The log may be longer than at the point if release 1.5.0, which wrote the gap at once, began this restore.
+		restored.Ends = append(restored.Ends, min(max(ends[n], part.End), first))
 		if part.Start <= starts[n] {
 			continue
 		}

@@ -88,7 +88,7 @@ func (a *attempt) partialTopics(ctx context.Context, topics []Topic) (all []part
 		p := partialTopic{Topic: t, ends: ends}
 		for n := range t.Partitions {
 			p.writtenOffsets += ends[n]
-			p.remainingOffsets += max(0, t.logEnd(a.state, n)-ends[n])
+			p.remainingOffsets += max(0, a.state.Partitions[t.tp(n)].End-ends[n])
 		}
 
 		if p.writtenOffsets > 0 {
@@ -124,7 +124,6 @@ func (a *attempt) produce(ctx context.Context, topics []partialTopic, last map[f
 				t.remainingOffsets -= int64(it.Count)
 				return out.append(ctx, session, t.Name, n, it)
 			})
-			logs[at].Skip = t.skipped(n)
 		}
 	}
 
