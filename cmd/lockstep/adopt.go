@@ -13,6 +13,7 @@ import (
 
 	"lockstep/internal/admin"
 	"lockstep/internal/adopt"
+	"lockstep/internal/replica/offsetgap"
 	"lockstep/internal/sys/progress"
 )
 
@@ -23,6 +24,7 @@ func adoptCommand() *cobra.Command {
 	var f adminFlags
 	var o adopt.AdoptRequest
 	var all bool
+	var skipOffsets int64
 	cmd := &cobra.Command{
 		Use:   "adopt [TOPIC...]",
 		Short: "List or adopt the topics that the brokers had before Lockstep",
@@ -40,18 +42,18 @@ rebuild TOPIC --force --admin THAT-NODE". To delete those copies during the adop
 topic.
 
 A topic may contain committed and aborted transactions, but an open transaction blocks the
-adoption. Let its producer finish it, or abort it with --abort-open.`,
+adoption. Let its producer finish it, or abort it with --abort-open.
+
+The broker of an earlier Lockstep cluster may lack records that consumers have read. Its topics
+therefore continue after a gap in their offsets, and the command prints the first new offsets.`,
 		Example: `  lockstep adopt
   lockstep adopt orders --from 1`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if all && len(args) > 0 {
-				return errors.New("use either --all or topic names, not both")
+			if cmd.Flags().Changed("skip-offsets") {
+				o.SkipOffsets = &skipOffsets
 			}
-			if len(args) == 0 && (o.From != 0 || len(o.Discard) > 0) {
-				return errors.New("--from and --discard need the name of a topic")
-			}
-			if o.AbortOpen && len(args) == 0 && !all {
-				return errors.New("--abort-open needs the name of a topic, or --all")
+			if err := checkAdoptFlags(o, len(args) > 0, all); err != nil {
+				return err
 			}
 			return f.withClient(cmd, func(ctx context.Context, client *admin.Client) error {
 				a := adoptRun{client: client, addrs: f.addrs, output: f.output, w: cmd.OutOrStdout(), progress: cmd.ErrOrStderr()}
@@ -67,7 +69,27 @@ adoption. Let its producer finish it, or abort it with --abort-open.`,
 	cmd.Flags().Int32Var(&o.From, "from", 0, "id of the node whose broker has the correct copy")
 	cmd.Flags().Int32SliceVar(&o.Discard, "discard", nil, "ids of the nodes whose differing copies are to be deleted")
 	cmd.Flags().BoolVar(&o.AbortOpen, "abort-open", false, "abort the transactions that are open in the topics")
+	cmd.Flags().Int64Var(&skipOffsets, "skip-offsets", 0, "leave exactly this many offsets unused at the end of each partition; default: "+
+		"an estimate for the topics of an earlier cluster, and none for others")
 	return cmd
+}
+
+func checkAdoptFlags(o adopt.AdoptRequest, named, all bool) error {
+	switch {
+	case all && named:
+		return errors.New("use either --all or topic names, not both")
+	case !named && (o.From != 0 || len(o.Discard) > 0):
+		return errors.New("--from and --discard need the name of a topic")
+	case o.AbortOpen && !named && !all:
+		return errors.New("--abort-open needs the name of a topic, or --all")
+	case o.SkipOffsets == nil:
+		return nil
+	case !named && !all:
+		return errors.New("--skip-offsets needs the name of a topic, or --all")
+	case *o.SkipOffsets < 0 || *o.SkipOffsets > offsetgap.Max:
+		return fmt.Errorf("--skip-offsets must be between 0 and %d", offsetgap.Max)
+	}
+	return nil
 }
 
 // errSilentBrokers ends adopt --all if a broker does not respond, because it may hold a conflicting copy of any topic.
@@ -201,10 +223,17 @@ func (a *adoptRun) adopt(ctx context.Context, names []string, o adopt.AdoptReque
 }
 
 func printOutcomes(w io.Writer, outcomes []adopted) error {
+	firstNew := make(map[string][]int64)
 	for _, one := range outcomes {
 		one.print(w)
+		if one.Result != nil && one.Result.Gap > 0 {
+			firstNew[one.Topic] = one.Result.FirstNewOffsets
+		}
 	}
 	printIgnored(w, outcomes)
+	if err := printFirstNewOffsets(w, firstNew); err != nil {
+		return err
+	}
 
 	if len(outcomes) == 0 {
 		_, err := fmt.Fprintln(w, "there was no topic to adopt")

@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"lockstep/internal/adopt"
+	"lockstep/internal/replica/offsetgap"
 )
 
 // foreign lists the topics that exist on brokers but not in the catalog.
@@ -42,6 +43,13 @@ func adoptRequest(q url.Values) (adopt.AdoptRequest, error) {
 			return o, fmt.Errorf("from: %w", err)
 		}
 		o.From = id
+	}
+	if q.Has("skip_offsets") {
+		offsets, err := strconv.ParseInt(q.Get("skip_offsets"), 10, 64)
+		if err != nil || offsets < 0 || offsets > offsetgap.Max {
+			return o, fmt.Errorf("skip_offsets must be between 0 and %d", offsetgap.Max)
+		}
+		o.SkipOffsets = &offsets
 	}
 	for _, v := range q["discard"] {
 		id, err := nodeID(v)
@@ -78,6 +86,9 @@ func (c *Client) Adopt(ctx context.Context, addr string, o adopt.AdoptRequest) (
 	}
 	if o.AbortOpen {
 		q.Set("abort_open", "true")
+	}
+	if o.SkipOffsets != nil {
+		q.Set("skip_offsets", strconv.FormatInt(*o.SkipOffsets, 10))
 	}
 	for _, id := range o.Discard {
 		q.Add("discard", strconv.Itoa(int(id)))

@@ -26,6 +26,8 @@ type AdoptRequest struct {
 	Discard []int32
 	// AbortOpen aborts the transactions that are open in the copies that are adopted.
 	AbortOpen bool
+	// SkipOffsets, if set, is how many offsets each partition leaves unused, in place of the estimate; see reserveOffsets.
+	SkipOffsets *int64
 
 	automatic bool                   // no operator has named the topic
 	prescan   *foreigntopics.Prescan // set in a takeover
@@ -46,6 +48,10 @@ type AdoptResult struct {
 	AbortedOn  []int32  `json:"aborted_on,omitempty"`       // nodes on whose broker open transactions were aborted
 	// Aborted describes the first such transaction on each of those brokers.
 	Aborted []string `json:"aborted,omitempty"`
+
+	// FirstNewOffsets are the offsets of the partitions' next records, and Gap is the sum of the unused offsets before them.
+	FirstNewOffsets []int64 `json:"first_new_offsets"`
+	Gap             int64   `json:"gap,omitempty"`
 
 	ShareDoubts []broker.ShareDoubt `json:"share_doubts,omitempty"`
 	// Ignored has a line for each config of the source broker, its groups and the topic that the cluster will not obey.
@@ -98,6 +104,7 @@ func (a *Adopter) Adopt(ctx context.Context, o AdoptRequest) (*AdoptResult, erro
 
 // enter commits the plan to the catalog.
 func (a *Adopter) enter(ctx context.Context, p *adoptPlan, config map[string]string) (*AdoptResult, error) {
+	p.settleGaps()
 	r := &p.result
 	command := fsm.AdoptTopic{Topic: r.TopicID, Name: r.Topic, Groups: a.cfg.Groups, Config: config, Adopted: p.adopted(), Offsets: p.scan.Offsets}
 	command.Factor = 1 // as on its single broker, so that tools which declare topics find no change
@@ -113,6 +120,9 @@ func (a *Adopter) enter(ctx context.Context, p *adoptPlan, config map[string]str
 	}
 	a.log.Info("adopted a topic that brokers held", "topic", r.Topic, "topic-id", r.TopicID, "from", p.source,
 		"holders", r.Sources, "kept-aside", r.Aside, "discarded", r.Discarded)
+	if r.Gap > 0 {
+		a.log.Info("an adopted topic continues after a gap in its offsets", "topic", r.Topic, "first-new-offsets", r.FirstNewOffsets)
+	}
 	if len(r.Dropped) > 0 {
 		a.log.Warn("an adopted topic has settings that the cluster cannot keep", "topic", r.Topic, "settings", r.Dropped)
 	}

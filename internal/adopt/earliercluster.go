@@ -64,12 +64,17 @@ func (e *earlierState) applyTo(ctx context.Context, name string, c *foreigntopic
 }
 
 func continueEarlier(state standalone.State, defaults map[string]string, name string, c *foreigntopics.Content) {
+	noted, found := state.TopicOf(broker.TopicInfo{Name: name, UUID: c.KnownAs.ID})
+	var completeness standalone.Completeness
+	if found {
+		completeness = state.CompletenessOf(noted)
+	}
+	reserveOffsets(c, noted, completeness)
 	lowerOffsets(c)
 	if known := max(c.LastProducer, state.NextProducer); known >= fsm.ClientProducerBase { // a broker's own ids are lower
 		c.LastProducer = fsm.ProducerIDAfter(known, time.Now().UnixMicro())
 	}
 
-	noted, found := state.TopicOf(broker.TopicInfo{Name: name, UUID: c.KnownAs.ID})
 	if !found {
 		c.EpochOffset = fsm.SkippedEpochs // releases before 1.5.0 noted nothing
 		return
