@@ -47,9 +47,11 @@ func (r repairLane) ShowCopyError(reason string) {
 	watch.Signal(r.l.requests.wake)
 }
 
+// ServedEnd does not count a detached lane as served. Such a lane may still be shown as ready, but the broker's log end is unknown until
+// the lane has compared it again.
 func (r repairLane) ServedEnd() (end int64, serves bool) {
 	s := r.l.view()
-	return s.progress.acked, s.serves()
+	return s.progress.acked, s.serves() && s.compared()
 }
 
 func (r repairLane) View() (v repair.View, acked int64, serves bool) {

@@ -18,8 +18,8 @@ const beyondEveryLog = math.MaxInt64
 // KeySource is a partition whose keys are compared with a peer's.
 type KeySource interface {
 	Partition
-	// ServedEnd returns the offset up to which the broker's log was compared with the committed
-	// log, and whether this node serves the partition.
+	// ServedEnd returns the offset up to which the broker's log was compared with the committed log, and whether this node serves
+	// the partition. Unless it does, the broker's log may end anywhere.
 	ServedEnd() (end int64, serves bool)
 	// HadTransactions reports whether the log has had a transaction's batch.
 	HadTransactions() bool

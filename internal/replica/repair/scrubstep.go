@@ -36,7 +36,10 @@ func (s *Scrubber) step(ctx context.Context, sl *scrubbedLog, budget int64) (mor
 	if view != sl.view {
 		s.reset(sl, view)
 	}
-	_, acked, _ := p.View()
+	_, acked, ok := p.View()
+	if !ok { // acked is unknown
+		return false, errNotServed
+	}
 	to := min(want.NextOffset, acked)
 	start, end, err := s.cfg.Broker.LogEnd(ctx, p.Topic(), p.TP().Partition)
 	if err != nil {
