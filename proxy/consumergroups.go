@@ -26,6 +26,8 @@ type ConsumerGroups interface {
 
 	// HasGroups reports whether this node knows of any group.
 	HasGroups() bool
+	// HasGroup reports whether this node knows of a group with exactly that name.
+	HasGroup(name string) bool
 	// OffsetsLog returns nil unless this node leads the catalog.
 	OffsetsLog() OffsetsLog
 

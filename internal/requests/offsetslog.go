@@ -16,6 +16,12 @@ func (rq *Requests) HasGroups() (some bool) {
 	return some
 }
 
+// HasGroup implements proxy.ConsumerGroups.
+func (rq *Requests) HasGroup(name string) (has bool) {
+	rq.node.Catalog().Read(func(s *fsm.Group) { has = s.Catalog.Consumers.Groups[name] != nil })
+	return has
+}
+
 // OffsetsLog implements proxy.ConsumerGroups.
 func (rq *Requests) OffsetsLog() proxy.OffsetsLog {
 	if log := rq.coordinator.offsets.Load(); log != nil {

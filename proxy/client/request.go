@@ -150,7 +150,16 @@ func Parse[T kmsg.Request](r *Request) (T, error) {
 	if !ok {
 		return none, fmt.Errorf("parse %s: decoded as %T", r.API, req)
 	}
+	kafkawire.EachGroupName(req, r.decodeGroupName)
 	return typed, nil
+}
+
+// decodeGroupName gives a group the name that it has on a broker. Releases up to 1.5.0 stored a name that is not UTF-8 as it was sent.
+// Such a group keeps its name, and so its offsets.
+func (r *Request) decodeGroupName(name *string) {
+	if text := kafkawire.AsText(*name); text != *name && !r.Cluster.HasGroup(*name) {
+		*name = text
+	}
 }
 
 // ErrRedirected is the cause when a connection is closed to make the client try another node.

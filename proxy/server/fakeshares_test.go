@@ -75,6 +75,13 @@ func (c *fakeCatalog) ChangedAt() time.Time             { return time.UnixMilli(
 func (c *fakeCatalog) Leads(context.Context, bool) bool { return true }
 func (c *fakeCluster) OffsetsLog() proxy.OffsetsLog     { return offsetslog.New(1, c.coordinated()) }
 
+func (c *fakeCluster) HasGroup(name string) (has bool) {
+	if catalog := c.coordinated(); catalog != nil {
+		catalog.Read(func(s *fsm.Group) { has = s.Catalog.Consumers.Groups[name] != nil })
+	}
+	return has
+}
+
 func (c *fakeCluster) HasGroups() (some bool) {
 	if catalog := c.coordinated(); catalog != nil {
 		catalog.Read(func(s *fsm.Group) { some = len(s.Catalog.Consumers.Groups) > 0 })
