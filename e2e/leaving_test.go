@@ -33,7 +33,7 @@ func TestLeaving(t *testing.T) {
 	group.start(ctx, t, c.Bootstrap())
 	busy := group.member(t, c.Bootstrap())
 	busy.PollRecords(ctx, 1) // it is a member now
-	if out, err := c.Node(2).CLI(ctx, "leave"); err == nil || !strings.Contains(out, "stop their consumers: "+oldGroup) {
+	if out, err := c.Node(2).CLI(ctx, "leave"); err == nil || !strings.Contains(out, `stop their consumers: ["`+oldGroup) {
 		t.Errorf("leave while the group has a member: %v\n%s", err, out)
 	}
 	busy.Close()

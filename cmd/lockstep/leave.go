@@ -144,7 +144,10 @@ func tableLeave(w io.Writer, reports map[int32]adopt.LeaveReport, backup bool) e
 			fmt.Fprintf(w, "! node %d: %s\n", id, r.Error)
 		}
 		if len(r.Occupied) > 0 {
-			fmt.Fprintf(w, "! node %d: consumer groups with members, stop their consumers: %s\n", id, strings.Join(r.Occupied, ", "))
+			fmt.Fprintf(w, "! node %d: consumer groups with members, stop their consumers: %q\n", id, r.Occupied)
+		}
+		if len(r.Streams) > 0 && !backup {
+			fmt.Fprintf(w, "node %d: %s\n", id, adopt.StreamsAdvice(r.Streams))
 		}
 		if len(r.Unsupported) > 0 {
 			fmt.Fprintf(w, "! node %d: its broker does not support share groups or some group configs: upgrade it to Kafka 4.4 and run "+

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -31,6 +32,10 @@ type LeaveReport struct {
 	Again int64 `json:"delivered_again,omitempty"`
 	// Unsupported are share groups, and groups with configs, that the broker is too old for.
 	Unsupported []string `json:"unsupported_groups,omitempty"`
+	// Streams are streams groups that need Kafka 4.2.1 or later, which the broker is not known to be.
+	Streams []string `json:"streams_groups,omitempty"`
+	// Unserved are consumer groups with an offset that Missing counts.
+	Unserved []string `json:"groups_with_missing_partitions,omitempty"`
 	// Transactions are the transactional ids with an open transaction. Only the node that took the request names them.
 	Transactions []string `json:"open_transactions,omitempty"`
 	// Busy are topics that keep Lockstep's settings on the broker, because they are being written to.
@@ -75,6 +80,12 @@ func (r LeaveReport) IsComplete() bool {
 	return r.Error == "" && len(r.Occupied)+len(r.Unsupported)+len(r.Transactions)+len(r.Busy) == 0
 }
 
+// StreamsAdvice returns what an operator must check before these streams groups run on the broker.
+func StreamsAdvice(groups []string) string {
+	return fmt.Sprintf("the streams groups %q need Kafka 4.2.1 or later, so upgrade an older broker before their applications start. "+
+		"Kafka 4.2.0 may otherwise fail to load its group coordinator, also for other groups (KAFKA-20254)", groups)
+}
+
 // LeaveForGood gives this node's broker the last records and offsets, while no node serves clients. The broker's configs stay until
 // the node has ended (standalone.HandBack). awaitRecords returns when the broker has every committed record.
 func (a *Adopter) LeaveForGood(ctx context.Context, awaitRecords func(context.Context) error) LeaveReport {
@@ -91,6 +102,9 @@ func (a *Adopter) LeaveForGood(ctx context.Context, awaitRecords func(context.Co
 	ctx, cancel = stall.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
 	r, err := a.commitToBroker(ctx, true)
+	if err == nil && len(r.Unserved) > 0 { // the replica may be served again before awaitComplete looks
+		err = fmt.Errorf("the broker's offsets of the groups %q are not current, because the node does not serve all their partitions", r.Unserved)
+	}
 	if err = errors.Join(err, a.checkDeadLettersWritten(), a.awaitComplete(ctx)); err != nil {
 		r.Error = err.Error()
 	}
@@ -151,7 +165,8 @@ func (a *Adopter) commitToBroker(ctx context.Context, ignoreMembers bool) (Leave
 		return LeaveReport{}, errors.New("the node has no broker")
 	}
 	f, err := a.cfg.Flush(ctx)
-	r := LeaveReport{Groups: f.Groups, Offsets: f.Offsets, Missing: f.Missing, Again: f.Again, Occupied: f.Occupied, Unsupported: f.Unsupported}
+	r := LeaveReport{Groups: f.Groups, Offsets: f.Offsets, Missing: f.Missing, Again: f.Again, Occupied: f.Occupied, Unsupported: f.Unsupported,
+		Streams: f.Streams, Unserved: f.Unserved}
 	if err != nil {
 		return r, err
 	}

@@ -7,6 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/sys/stall"
 )
 
 // ErrGroupOccupied is returned when a consumer group has members. Then only they may
@@ -24,15 +26,13 @@ type TopicOffset struct {
 // CommitOffsets commits offsets for a consumer group without members. It leaves out
 // partitions that the broker does not have, and returns their number.
 func (a *Admin) CommitOffsets(ctx context.Context, group string, offsets []TopicOffset) (missing int, err error) {
-	for len(offsets) > 0 && err == nil {
-		count := offsetsPerCommit(group, offsets)
-		err = await(ctx, func() (done bool, err error) { // the broker may still be loading the group
-			n, err := a.commitOffsets(ctx, group, offsets[:count])
+	err = inBatches(ctx, group, offsets, func(some []TopicOffset) error {
+		return await(ctx, func() (done bool, err error) { // the broker may still be loading the group
+			n, err := a.commitOffsets(ctx, group, some)
 			missing += n
 			return err == nil, err
 		})
-		offsets = offsets[count:]
-	}
+	})
 	if HasCode(err, kerr.UnknownMemberID, kerr.IllegalGeneration, kerr.RebalanceInProgress) {
 		err = ErrGroupOccupied
 	}
@@ -42,11 +42,24 @@ func (a *Admin) CommitOffsets(ctx context.Context, group string, offsets []Topic
 	return missing, nil
 }
 
-// Kafka stores a commit as one batch, and refuses it above message.max.bytes. Each offset is a record with its group and topic.
+// Kafka stores a commit or a deletion as one batch, and refuses it above message.max.bytes. Each offset is a record with its group and topic.
 const (
 	commitBytes       = 64 << 10
 	offsetRecordBytes = 64 // without the names and the metadata
 )
+
+// inBatches calls send with as many offsets at a time as fit into a batch, until it fails.
+func inBatches(ctx context.Context, group string, offsets []TopicOffset, send func([]TopicOffset) error) error {
+	for len(offsets) > 0 {
+		count := offsetsPerCommit(group, offsets)
+		if err := send(offsets[:count]); err != nil {
+			return err
+		}
+		stall.Progress(ctx)
+		offsets = offsets[count:]
+	}
+	return nil
+}
 
 // offsetsPerCommit returns how many of the first offsets go into one request, which is at least one.
 func offsetsPerCommit(group string, offsets []TopicOffset) int {

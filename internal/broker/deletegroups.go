@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,29 @@ import (
 // DeleteGroup deletes a group with its offsets. A group that does not exist is success. If the group has members, the error is
 // ErrGroupOccupied.
 func (a *Admin) DeleteGroup(ctx context.Context, group string) error {
+	err := a.deleteGroup(ctx, group)
+	if !HasCode(err, kerr.UnknownServerError, kerr.MessageTooLarge, kerr.RecordListTooLarge) {
+		return err
+	}
+
+	// Kafka 4 returns UNKNOWN_SERVER_ERROR if the tombstones do not fit into one batch.
+	has, unread := a.GroupOffsets(ctx, group, "")
+	var offsets []TopicOffset
+	for topic, some := range has {
+		for _, o := range some {
+			offsets = append(offsets, TopicOffset{Topic: topic, Partition: o.Partition})
+		}
+	}
+	if unread != nil || offsetsPerCommit(group, offsets) == len(offsets) {
+		return err
+	}
+	if err := a.DeleteOffsets(ctx, group, offsets); err != nil {
+		return err
+	}
+	return a.deleteGroup(ctx, group)
+}
+
+func (a *Admin) deleteGroup(ctx context.Context, group string) error {
 	resp, err := (&kmsg.DeleteGroupsRequest{Groups: []string{group}}).RequestWith(ctx, a.caller)
 	if err == nil && len(resp.Groups) != 1 {
 		err = fmt.Errorf("%w: DeleteGroups without the group", ErrMalformed)
@@ -27,6 +51,10 @@ func (a *Admin) DeleteGroup(ctx context.Context, group string) error {
 
 // DeleteOffsets deletes what a consumer group has committed for some partitions. Its errors are those of DeleteGroup.
 func (a *Admin) DeleteOffsets(ctx context.Context, group string, offsets []TopicOffset) error {
+	return inBatches(ctx, group, offsets, func(some []TopicOffset) error { return a.deleteOffsets(ctx, group, some) })
+}
+
+func (a *Admin) deleteOffsets(ctx context.Context, group string, offsets []TopicOffset) error {
 	req := kmsg.OffsetDeleteRequest{Group: group}
 	for _, o := range offsets {
 		partitions := []kmsg.OffsetDeleteRequestTopicPartition{{Partition: o.Partition}}
@@ -37,7 +65,7 @@ func (a *Admin) DeleteOffsets(ctx context.Context, group string, offsets []Topic
 		err = deletionError(resp.ErrorCode)
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
-				err = errors.Join(err, deletionError(p.ErrorCode))
+				err = cmp.Or(err, deletionError(p.ErrorCode))
 			}
 		}
 	}

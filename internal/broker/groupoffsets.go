@@ -59,6 +59,20 @@ func (a *Admin) GroupOffsets(ctx context.Context, group, protocol string) (map[s
 	return a.offsetsOf(ctx, group, protocol, nil)
 }
 
+// GroupOffsetsIn is GroupOffsets for some partitions, of which there must be at least one. A share group's result may have other
+// partitions of their topics too.
+func (a *Admin) GroupOffsetsIn(ctx context.Context, group, protocol string, partitions []TopicOffset) (map[string][]GroupOffset, error) {
+	byTopic := make(map[string][]int32)
+	for _, p := range partitions {
+		byTopic[p.Topic] = append(byTopic[p.Topic], p.Partition)
+	}
+	var topics []kmsg.OffsetFetchRequestTopic
+	for topic, some := range byTopic {
+		topics = append(topics, kmsg.OffsetFetchRequestTopic{Topic: topic, Partitions: some})
+	}
+	return a.offsetsOf(ctx, group, protocol, topics)
+}
+
 func (a *Admin) offsetsOf(ctx context.Context, group, protocol string, topics []kmsg.OffsetFetchRequestTopic) (offsets map[string][]GroupOffset, err error) {
 	err = await(ctx, func() (done bool, err error) { // the broker may still be loading the group
 		if protocol == ShareProtocol {
@@ -69,7 +83,7 @@ func (a *Admin) offsetsOf(ctx context.Context, group, protocol string, topics []
 		return err == nil, err
 	})
 	if err != nil && !HasCode(err, kerr.GroupIDNotFound) {
-		return nil, fmt.Errorf("read what consumer group %s has committed: %w", group, err)
+		return nil, fmt.Errorf("read what consumer group %.100q has committed: %w", group, err)
 	}
 	return offsets, nil
 }

@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -42,6 +43,24 @@ func (a *Admin) GroupProtocols(ctx context.Context) (map[string]string, error) {
 		protocols[g.Group] = g.ProtocolType
 	}
 	return protocols, err
+}
+
+// StreamsProtocol is the protocol type of streams groups.
+const StreamsProtocol = "streams"
+
+// metadataVersion43 is the first metadata.version that Kafka 4.2 does not support.
+const metadataVersion43 = 30
+
+// ConvertsToStreamsGroups reports whether the broker is known to turn a group that has offsets into a streams group safely. Kafka 4.2.0
+// may fail to load its coordinator afterwards (KAFKA-20254). Kafka 4.2.1 does not, but no response tells the two apart.
+func (a *Admin) ConvertsToStreamsGroups(ctx context.Context) (bool, error) {
+	offered, err := a.Offered(ctx)
+	if err != nil {
+		return false, err
+	}
+	return slices.ContainsFunc(offered.SupportedFeatures, func(f kmsg.ApiVersionsResponseSupportedFeature) bool {
+		return f.Name == "metadata.version" && f.MaxVersion >= metadataVersion43
+	}), nil
 }
 
 func (a *Admin) listGroups(ctx context.Context) ([]kmsg.ListGroupsResponseGroup, error) {

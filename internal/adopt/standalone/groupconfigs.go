@@ -11,6 +11,7 @@ import (
 	"lockstep/fsm/consumers"
 	"lockstep/internal/broker"
 	"lockstep/internal/sys/stall"
+	"lockstep/kafkawire"
 )
 
 // configBroker is the part of broker.Admin that has the configs of groups.
@@ -44,10 +45,12 @@ func (c *configsCopy) write(ctx context.Context, node Node, b configBroker) {
 	node.ReadCatalog(func(g *fsm.Group) {
 		for name, group := range g.Catalog.Consumers.Groups {
 			if group.UpdateType() != consumers.ConsumerGroupUpdate {
-				want[name] = nil
+				want[kafkawire.AsText(name)] = nil
 			}
 		}
-		maps.Copy(want, g.Catalog.Consumers.Configs)
+		for name, config := range g.Catalog.Consumers.Configs {
+			want[kafkawire.AsText(name)] = config
+		}
 	})
 	if len(want) == 0 {
 		return

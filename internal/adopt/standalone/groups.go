@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"hash/maphash"
 	"maps"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	"lockstep/internal/kafkaconfig/synonyms"
 	"lockstep/internal/sys/stall"
 	"lockstep/internal/sys/watch"
+	"lockstep/kafkawire"
 )
 
 const (
@@ -29,6 +31,11 @@ const (
 	groupsPerRead = 64
 	// retryAfter is the pause after the broker has refused a group for good, as it does without a permission.
 	retryAfter = time.Minute
+	// checkEvery is how often a group is read back while no topic or replica changes.
+	checkEvery = 5 * time.Minute
+	// A turn reads back at most this many groups and offsets of which nothing is known to have changed. The others wait for the next.
+	checkedGroups  = 100
+	checkedOffsets = 20_000
 	// defaultRetention is Kafka's offsets.retention.minutes.
 	defaultRetention = 7 * 24 * time.Hour
 )
@@ -48,6 +55,8 @@ type groupsCopy struct {
 	replicas *replicas // nil before the first turn
 	// refreshAfter is the age at which an unchanged offset is committed again.
 	refreshAfter time.Duration
+	// convertsToStreams is the result of broker.Admin.ConvertsToStreamsGroups.
+	convertsToStreams bool
 }
 
 type shard struct {
@@ -56,7 +65,8 @@ type shard struct {
 	// read is the version that the shard was last read at. Until settledUntil, it needs no look unless that has changed.
 	read         version
 	settledUntil time.Time
-	err          error
+	// notes has the groups that need an operator's attention, by name. It is nil before the shard's first turn.
+	notes map[string]groupNote
 }
 
 type version struct{ catalog, topics uint64 }
@@ -67,6 +77,10 @@ func loadGroups(ctx context.Context, b *broker.Admin) (groupsCopy, error) {
 		c.shards[i] = shard{groups: make(map[string]*groupCopy), due: time.Now().Add(time.Duration(i) * turnEvery)}
 	}
 
+	var err error
+	if c.convertsToStreams, err = b.ConvertsToStreamsGroups(ctx); err != nil {
+		return c, err
+	}
 	protocols, err := b.GroupProtocols(ctx)
 	for name, protocol := range protocols {
 		c.shards[shardOf(name)].groups[name] = &groupCopy{protocol: protocol}
@@ -86,11 +100,16 @@ func offsetsRetention(ctx context.Context, b *broker.Admin) time.Duration {
 
 func shardOf(group string) int { return int(maphash.String(seed, group) % shards) }
 
-func (c *groupsCopy) failure() (err error) {
-	for i := range c.shards {
-		err = cmp.Or(err, c.shards[i].err)
+// add makes sure that a group of the catalog gets its turns.
+func (s *shard) add(onBroker, name string) {
+	c := s.groups[onBroker]
+	if c == nil {
+		c = new(groupCopy)
+		s.groups[onBroker] = c
 	}
-	return err
+	if name != onBroker && !slices.Contains(c.aliases, name) {
+		c.aliases = append(c.aliases, name)
+	}
 }
 
 // writeDueGroups gives their turn to the shards whose time has come, and reports whether the broker was changed.
@@ -116,6 +135,8 @@ func (k *Keeper) writeDueGroups(ctx context.Context) (changed bool) {
 	if len(groups) > 0 && !watch.Pause(ctx, settleFor) {
 		return false
 	}
+	k.plan(groups)
+	addChecks(groups, k.copy.groups.replicas.version)
 	return k.writeShards(ctx, due, groups, spreadOver)
 }
 
@@ -125,11 +146,13 @@ func (k *Keeper) version() version {
 	return v
 }
 
-// writeAllGroups is for a copy that has just been loaded.
+// writeAllGroups is for a copy that has just been loaded, so it commits every group, and then reads it back.
 func (k *Keeper) writeAllGroups(ctx context.Context) (f Flushed, err error) {
 	groups := k.readShards(allShards, k.version())
+	k.plan(groups)
 	k.writeShards(ctx, allShards, groups, 0)
 
+	var outdated []string
 	for _, g := range groups {
 		switch failed := g.copy.err; {
 		case errors.Is(failed, broker.ErrGroupOccupied):
@@ -137,6 +160,7 @@ func (k *Keeper) writeAllGroups(ctx context.Context) (f Flushed, err error) {
 		case errors.Is(failed, broker.ErrUnsupported) && g.isShare:
 			f.Unsupported = append(f.Unsupported, g.name)
 		case failed != nil:
+			outdated = append(outdated, shortName(g.name))
 			err = cmp.Or(err, failed)
 		case len(g.committed) > 0:
 			f.Groups++
@@ -144,9 +168,20 @@ func (k *Keeper) writeAllGroups(ctx context.Context) (f Flushed, err error) {
 			f.Missing += len(g.committed) - len(g.offsets)
 			f.Again += g.finished
 		}
+		if g.isUnserved() {
+			f.Unserved = append(f.Unserved, g.name)
+		}
+		if k.copy.groups.mustBeConverted(g) {
+			f.Streams = append(f.Streams, g.name)
+		}
 	}
 	slices.Sort(f.Occupied)
-	return f, err
+	slices.Sort(f.Unserved)
+	slices.Sort(f.Streams)
+	if err != nil {
+		return f, fmt.Errorf("the broker's offsets of the groups %q are not current: %w", sortedOnce(outdated), err)
+	}
+	return f, nil
 }
 
 // readShards returns the groups of some shards: those of the cluster, and those that only the broker has.
@@ -157,9 +192,9 @@ func (k *Keeper) readShards(due []int, current version) (groups []*group) {
 	}
 	k.node.ReadCatalog(func(g *fsm.Group) {
 		for name := range g.Catalog.Consumers.Groups {
-			i := shardOf(name)
-			if slices.Contains(due, i) && c.shards[i].groups[name] == nil {
-				c.shards[i].groups[name] = new(groupCopy)
+			onBroker := kafkawire.AsText(name)
+			if i := shardOf(onBroker); slices.Contains(due, i) {
+				c.shards[i].add(onBroker, name)
 			}
 		}
 	})
@@ -177,43 +212,65 @@ func (k *Keeper) readShards(due []int, current version) (groups []*group) {
 	}
 	for _, g := range groups {
 		if g.isShare {
-			g.addPositions(k.node.SharePositions(g.name))
+			g.addPositions(k.node.SharePositions(g.shareName))
 		}
 	}
 	return groups
 }
 
-// writeShards reports whether the broker was changed.
+func (k *Keeper) plan(groups []*group) {
+	for _, g := range groups {
+		g.fitTo(k.copy.groups.replicas)
+		g.plan(k.copy.groups.refreshAfter)
+	}
+}
+
+// addChecks lets the groups be read back that have waited longest for it, at a bounded cost.
+func addChecks(groups []*group, topics uint64) {
+	waiting := slices.DeleteFunc(slices.Clone(groups), func(g *group) bool {
+		return g.checks || g.copy.isPaused() || !g.copy.mayHaveChanged(topics)
+	})
+	slices.SortFunc(waiting, func(a, b *group) int { return a.copy.checked.Compare(b.copy.checked) })
+
+	offsets := 0
+	for _, g := range waiting[:min(len(waiting), checkedGroups)] {
+		if offsets >= checkedOffsets {
+			return
+		}
+		g.checks = true
+		offsets += len(g.offsets)
+	}
+}
+
+// writeShards does what is planned for the groups, and reports whether the broker was changed.
 func (k *Keeper) writeShards(ctx context.Context, due []int, groups []*group, spread time.Duration) (changed bool) {
 	c := &k.copy.groups
-	var outdated []*group
-	for _, g := range groups {
-		g.fitTo(c.replicas)
-		if g.isOutdated(c.refreshAfter) {
-			outdated = append(outdated, g)
-		}
-	}
-	k.writeGroups(ctx, outdated, c.replicas, spread)
+	planned := slices.DeleteFunc(slices.Clone(groups), func(g *group) bool { return !g.commits && !g.checks })
+	k.writeGroups(ctx, planned, c.replicas, spread)
 
 	for _, i := range due {
 		c.shards[i].settledUntil = time.Now().Add(c.refreshAfter / 2)
-		c.shards[i].err = nil
+		c.shards[i].notes = make(map[string]groupNote)
 	}
 	for _, g := range groups {
-		c.shards[shardOf(g.name)].note(g)
+		c.note(g)
 		changed = changed || g.changed
 	}
 	return changed
 }
 
 // note keeps the outcome of a group's turn.
-func (s *shard) note(g *group) {
-	// A share group's positions are not in the catalog, and the end of a log has no version either.
-	if g.copy.err != nil || g.isShare || g.isLowered {
-		s.settledUntil = time.Time{}
+func (c *groupsCopy) note(g *group) {
+	s := &c.shards[shardOf(g.name)]
+	if n := c.noteAbout(g); n.Group != (Group{}) {
+		s.notes[g.name] = n
 	}
-	if !g.isShare || !errors.Is(g.copy.err, broker.ErrUnsupported) { // a broker that is too old could not serve the group anyway
-		s.err = cmp.Or(s.err, g.copy.err)
+
+	// A share group's positions are not in the catalog. The end of a log has no version either, and may be unknown for a moment.
+	if g.isShare || g.isLowered || g.isUnserved() || g.copy.mayHaveChanged(c.replicas.version) {
+		s.settledUntil = time.Time{}
+	} else if next := g.copy.checked.Add(checkEvery); next.Before(s.settledUntil) {
+		s.settledUntil = next
 	}
 	if len(g.committed) == 0 && g.copy.isEmpty() {
 		delete(s.groups, g.name)
@@ -282,6 +339,8 @@ func (k *Keeper) CatchUp(ctx context.Context) {
 		return
 	}
 	if k.copy != nil && k.copy.since.Equal(since) {
-		k.writeShards(ctx, allShards, k.readShards(allShards, k.version()), 0)
+		groups := k.readShards(allShards, k.version())
+		k.plan(groups)
+		k.writeShards(ctx, allShards, groups, 0)
 	}
 }

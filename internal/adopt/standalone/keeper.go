@@ -23,7 +23,7 @@ const (
 	turnEvery = time.Second
 	period    = shards * turnEvery
 
-	// requestsWithin bounds the requests for one group, or for one write of the state.
+	// requestsWithin bounds a step for one group that makes no progress, and one write of the state.
 	requestsWithin = 20 * time.Second
 	// loadWithin bounds the wait for a broker that is loading its groups.
 	loadWithin = 2 * time.Minute
@@ -48,7 +48,7 @@ type Node interface {
 
 	// Replica describes the broker's copy of a topic that has the given configs in the catalog.
 	Replica(topic uint64, config map[string]string) (r Replica, exists bool)
-	// Served returns the end of the broker's log, and whether that log is a correct prefix of the partition.
+	// Served returns the end of the broker's log, and whether that log is known to be a correct prefix of the partition.
 	Served(tp fsm.TP) (end int64, serves bool)
 	// TopicsVersion grows when the catalog's topics or members change, or the state of a replica does.
 	TopicsVersion() uint64
@@ -75,7 +75,11 @@ type Keeper struct {
 	busy chan struct{}
 	copy *brokerCopy // nil until it has been read from the running broker
 
-	failure watch.Value[failure]
+	// failing has the groups in groupFindings, with their errors. It belongs to the holder of the token too.
+	failing map[string]string
+
+	failure       watch.Value[failure]
+	groupFindings watch.Value[[]finding.Finding]
 }
 
 // brokerCopy is what the Keeper knows about the broker's content. It holds only for one run of the broker, which may come back with
@@ -122,6 +126,7 @@ func (k *Keeper) Run(ctx context.Context) {
 			return
 		}
 		err := k.turn(ctx)
+		k.reportGroups()
 		k.unlock()
 		if ctx.Err() == nil {
 			k.noteFailure(err)
@@ -140,7 +145,7 @@ func (k *Keeper) lock(ctx context.Context) bool {
 
 func (k *Keeper) unlock() { <-k.busy }
 
-// turn returns why the broker is not up to date, also if that is known from an earlier turn.
+// turn returns why the broker's state or group configs are not up to date, also if that is known from an earlier turn.
 func (k *Keeper) turn(ctx context.Context) error {
 	since, writable := k.node.BrokerRun()
 	if !writable {
@@ -166,7 +171,7 @@ func (k *Keeper) turn(ctx context.Context) error {
 	if c.state.isDue(k.node.TopicsVersion()) {
 		k.writeState(ctx)
 	}
-	return errors.Join(c.state.err, c.groups.failure(), c.configs.err)
+	return errors.Join(c.state.err, c.configs.err)
 }
 
 // errNoCatalog says that the node's catalog may be behind what the broker already has.
@@ -211,10 +216,14 @@ type Flushed struct {
 	Occupied []string
 	// Unsupported are share groups, and groups with configs, that the broker is too old for.
 	Unsupported []string
+	// Unserved have a committed offset that Missing counts.
+	Unserved []string
+	// Streams are streams groups that the broker has as classic groups, and is not known to convert safely.
+	Streams []string
 }
 
-// Flush writes everything now, and relies on nothing that was written earlier. It also serves a broker to which the Keeper does
-// not write by itself. Any goroutine may call it.
+// Flush writes everything now, and reads the offsets back. It relies on nothing that was written earlier, and also serves a broker to
+// which the Keeper does not write by itself. Any goroutine may call it.
 func (k *Keeper) Flush(ctx context.Context) (Flushed, error) {
 	if !k.lock(ctx) {
 		return Flushed{}, context.Cause(ctx)
@@ -251,9 +260,10 @@ func (k *Keeper) noteFailure(err error) {
 func (k *Keeper) Findings() []finding.Finding {
 	f := k.failure.Get()
 	if f.err == nil || time.Since(f.since) < warnAfter {
-		return nil
+		return k.groupFindings.Get()
 	}
-	return []finding.Finding{finding.New(finding.BrokerCannotGoAlone, "its broker could not go on alone with current offsets and configs: %s", oneLine(f.err))}
+	return append(slices.Clone(k.groupFindings.Get()),
+		finding.New(finding.BrokerCannotGoAlone, "its broker could not go on alone with current offsets and configs: %s", oneLine(f.err)))
 }
 
 // oneLine keeps the first of several joined errors.

@@ -68,6 +68,7 @@ func (k *Keeper) writeState(ctx context.Context) {
 	maps.DeleteFunc(s.logs.earlier, func(key string, _ []byte) bool { return want[key] != nil })
 	changes := maps.Clone(want)
 	maps.DeleteFunc(changes, func(key string, value []byte) bool { return value == nil || bytes.Equal(value, s.rows[key]) })
+	k.copy.groups.addRows(s.rows, changes)
 	if topicsChanged {
 		if s.err = k.addTombstones(ctx, want, changes); s.err != nil {
 			return

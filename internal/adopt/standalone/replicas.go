@@ -8,12 +8,11 @@ type replicas struct {
 	version uint64
 	// ids has the catalog's topics by name. It is read before the groups are. Otherwise the offsets of a topic that is adopted in
 	// between would look like ones that the cluster has deleted.
-	ids   map[string]uint64
-	uuids map[uint64][16]byte
+	ids map[string]uint64
 }
 
 func readReplicas(node Node, version uint64) *replicas {
-	r := &replicas{node: node, version: version, ids: make(map[string]uint64), uuids: make(map[uint64][16]byte)}
+	r := &replicas{node: node, version: version, ids: make(map[string]uint64)}
 	node.ReadCatalog(func(g *fsm.Group) {
 		for id, t := range g.Catalog.Topics {
 			if t.State != fsm.TopicDeleting {
@@ -32,14 +31,4 @@ func (r *replicas) serves(topic string, partition int32) bool {
 	}
 	_, serves := r.node.Served(fsm.TP{Topic: id, Partition: partition})
 	return serves
-}
-
-func (r *replicas) uuid(topic uint64) [16]byte {
-	uuid, known := r.uuids[topic]
-	if !known {
-		replica, _ := r.node.Replica(topic, nil)
-		uuid = replica.UUID
-		r.uuids[topic] = uuid
-	}
-	return uuid
 }

@@ -27,6 +27,7 @@ var ErrNoState = errors.New("the broker has no state from a node")
 type State struct {
 	Cluster
 	Topics map[string]Topic // by name
+	Groups map[string]Group // by name, which is shortened if it is very long
 }
 
 // Cluster describes the cluster as the node last saw it.
@@ -122,7 +123,10 @@ func decode(rows map[string][]byte) (State, error) {
 		}
 		s.Topics[name] = t
 	}
-	return s, nil
+
+	var err error
+	s.Groups, err = decodeGroups(rows)
+	return s, err
 }
 
 func damaged(key string, cause error) error {

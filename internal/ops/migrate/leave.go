@@ -48,6 +48,8 @@ type departure struct {
 	admins map[int32]string   // of all nodes
 	report *adopt.LeaveReport // nil if an earlier run has taken the decision
 	untold map[int32]error    // the nodes that have not confirmed that they have left
+
+	streams []string // LeaveReport.Streams at the last check
 }
 
 func (l *departure) self() int32 { return l.Config.Node.ID }
@@ -248,6 +250,7 @@ func (l *departure) patience(stage leaving.Stage) time.Duration {
 
 func (l *departure) confirm() bool {
 	l.say("The cluster ends for good, and only the broker of node %d is kept. Open transactions are aborted.", l.self())
+	l.sayStreamsAdvice(l.streams)
 	l.sayChanges()
 	if l.DisconnectClients {
 		l.say("Clients that still run are disconnected. They may skip records, repeat them or stall, and a restart does not undo that.")
@@ -255,6 +258,12 @@ func (l *departure) confirm() bool {
 		l.say("First, the command lists the clients, and waits until you have stopped them.")
 	}
 	return l.Confirm("Leave Lockstep now?")
+}
+
+func (l *departure) sayStreamsAdvice(groups []string) {
+	if len(groups) > 0 {
+		l.say("Take care: %s.", adopt.StreamsAdvice(groups))
+	}
 }
 
 func (l *departure) sayChanges() {

@@ -204,8 +204,12 @@ func (l *departure) checkCluster(ctx context.Context, patience time.Duration, cl
 	if err := l.awaitNodes(ctx, patience); err != nil {
 		return err
 	}
-	_, err := l.awaitComplete(ctx, func() (adopt.LeaveReport, error) { return l.Client.CheckBroker(ctx, l.Addr, clientsStopped) })
-	return err
+	report, err := l.awaitComplete(ctx, func() (adopt.LeaveReport, error) { return l.Client.CheckBroker(ctx, l.Addr, clientsStopped) })
+	if err != nil {
+		return err
+	}
+	l.streams = report.Streams
+	return nil
 }
 
 // closeNodes closes the kept node first, so that its file names the others before any of them is closed.

@@ -96,6 +96,7 @@ func (l *departure) sayWhatIsMissing(kept standalone.State, reports map[int32]me
 	if kept.Incomplete != "" {
 		l.say("Take care: at that time the broker %s.", kept.Incomplete)
 	}
+	l.sayGroups(kept.Groups)
 
 	l.sayWhatBecomesOf(reports)
 	cfg := l.Config
