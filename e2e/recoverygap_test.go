@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"context"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -24,11 +25,32 @@ type gapRun struct {
 
 // TestRecoveryGap follows the gap of a recovery through the rest of a log's life on Kafka: consumers, lookups, a restart, new
 // replicas, the comparison of the replicas, and the backup.
-func TestRecoveryGap(t *testing.T) {
+func TestRecoveryGap(t *testing.T) { followGap(t, harness.ClusterOpts{}) }
+
+// TestRecoveryGapWithoutZstd has two brokers that cannot load that codec. Their replicas must equal those of the third.
+func TestRecoveryGapWithoutZstd(t *testing.T) {
+	r := followGap(t, harness.ClusterOpts{Prepare: func(t *testing.T, n *harness.Node) {
+		if n.ID < 3 {
+			n.Broker.ExtraFlags = append(n.Broker.ExtraFlags, "-DZstdNativePath="+filepath.Join(t.TempDir(), "missing"))
+		}
+	}})
+	if lines := r.LogLines("refused-codecs"); len(lines) == 0 {
+		t.Error("no broker has refused a codec")
+	}
+}
+
+// TestWrittenGapThroughAnUpgrade begins with logs that release 1.5.0 has ended in a gap.
+func TestWrittenGapThroughAnUpgrade(t *testing.T) {
+	followGap(t, harness.ClusterOpts{Program: harness.OlderBinary(t, harness.TenthRelease)})
+}
+
+// followGap upgrades the cluster after the recovery, if it begins with another program.
+func followGap(t *testing.T, opts harness.ClusterOpts) *gapRun {
 	ctx, cancel := context.WithTimeout(t.Context(), 7*time.Minute)
 	defer cancel()
 	settings := []string{"backup.to=" + t.TempDir(), "backup.key_file=none"}
-	c := harness.NewClusterWith(t, harness.ClusterOpts{Settings: func(*harness.Node) []string { return settings }})
+	opts.Settings = func(*harness.Node) []string { return settings }
+	c := harness.NewClusterWith(t, opts)
 	r := &gapRun{Cluster: c, t: t, ctx: ctx}
 	survivor := c.Node(1)
 	topics := []string{"plain", "compacted", "transactional", "empty"}
@@ -47,10 +69,15 @@ func TestRecoveryGap(t *testing.T) {
 	gaps := survivor.Recover(t)
 	survivor.StartProxy(t)
 	survivor.Must(t, "status", "--wait", "2m")
+	if opts.Program != nil {
+		r.upgrade(survivor)
+	} else {
+		r.wantOldEnds(survivor, gaps)
+	}
 
 	for _, timestamp := range []int64{0, time.Now().UnixMilli()} {
 		if offset, err := harness.ListOffset(ctx, survivor.KafkaAddr(), "empty", 0, timestamp); err != nil || offset != -1 {
-			t.Errorf("in a log that has only a gap, the time %d is at offset %d: %v", timestamp, offset, err)
+			t.Errorf("in a log without records, the time %d is at offset %d: %v", timestamp, offset, err)
 		}
 	}
 	r.write(c.Bootstrap()[:1], "new", topics...)
@@ -78,6 +105,26 @@ func TestRecoveryGap(t *testing.T) {
 	r.wantRecords("in the backup", "copy", gaps["plain"][0])
 	if lines := c.LogLines("quarantine"); len(lines) > 0 {
 		t.Errorf("a replica was quarantined: %s", lines[0])
+	}
+	return r
+}
+
+func (r *gapRun) upgrade(survivor *harness.Node) {
+	survivor.StopProxy(r.t)
+	for _, n := range r.Nodes {
+		n.Bin = harness.LockstepBinary(r.t)
+	}
+	survivor.StartProxy(r.t)
+	survivor.Must(r.t, "status", "--wait", "2m")
+}
+
+// wantOldEnds checks that no gap is visible before a record follows it.
+func (r *gapRun) wantOldEnds(survivor *harness.Node, gaps map[string][]harness.Gap) {
+	const latest = -1
+	for topic, gap := range gaps {
+		if end, err := harness.ListOffset(r.ctx, survivor.KafkaAddr(), topic, 0, latest); err != nil || end != gap[0].From {
+			r.t.Errorf("%s ends at offset %d, want %d: %v", topic, end, gap[0].From, err)
+		}
 	}
 }
 

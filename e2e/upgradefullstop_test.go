@@ -15,9 +15,9 @@ import (
 )
 
 // newestLevel is the feature level of this build.
-const newestLevel = 14
+const newestLevel = 15
 
-// TestUpgradeAfterAFullStop takes a cluster of each release to this build. Unless that is the previous release, one node is first
+// TestUpgradeAfterAFullStop takes a cluster of each release to this build. Unless that is 1.4.0 or later, one node is first
 // upgraded alone, which is not supported, and must do no harm. Then all nodes are stopped, and only two are started again. Records,
 // committed offsets and configs stay.
 func TestUpgradeAfterAFullStop(t *testing.T) {
@@ -25,11 +25,12 @@ func TestUpgradeAfterAFullStop(t *testing.T) {
 		{"0.1.0", harness.FirstRelease}, {"0.2.0", harness.SecondRelease}, {"0.3.0", harness.ThirdRelease},
 		{"0.4.0", harness.FourthRelease}, {"1.0.0", harness.FifthRelease}, {"1.1.0", harness.SixthRelease},
 		{"1.2.0", harness.SeventhRelease}, {"1.3.0", harness.EighthRelease}, {"1.4.0", harness.NinthRelease},
+		{"1.5.0", harness.TenthRelease},
 	} {
 		t.Run(release.version, func(t *testing.T) {
 			bin := harness.LockstepBinary(t)
 			c := newOldCluster(t, harness.OlderBinary(t, release.commit))
-			if release.commit != harness.NinthRelease {
+			if release.commit != harness.NinthRelease && release.commit != harness.TenthRelease {
 				restartWith(c.Node(1), t, bin)
 				harness.WaitFor(t, "both ways to upgrade, in the logs and in status", time.Minute, c.namesBothWays)
 				harness.ProduceAll(t, c.h, []string{c.Node(2).KafkaAddr(), c.Node(3).KafkaAddr()}, "beside", storedPartitions, 50)

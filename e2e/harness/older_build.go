@@ -23,6 +23,7 @@ const (
 	// NinthRelease is the commit after 1.4.0. It differs from the release only in the versions of the Raft libraries;
 	// see useApprovedRaft.
 	NinthRelease = "501b906d2cfe0c98ca1b5d4b6b1a793f1617b2d6"
+	TenthRelease = "4b452b0b29478e8a872581793d1fbb26453922d1" // 1.5.0
 
 	// NinthReleaseLevel is the newest feature level that 1.4.0 knows.
 	NinthReleaseLevel = 13

@@ -40,7 +40,7 @@ var releaseSteps = []releaseStep{
 	{"exchange/zookeeper", nil},
 	{"runbooks", nil},
 	{"compose/runbooks", nil},
-	{"e2e/TestUpgradeAfterAFullStop", []string{"0.1.0", "0.2.0", "0.3.0", "0.4.0", "1.0.0", "1.1.0", "1.2.0", "1.3.0", "1.4.0"}},
+	{"e2e/TestUpgradeAfterAFullStop", []string{"0.1.0", "0.2.0", "0.3.0", "0.4.0", "1.0.0", "1.1.0", "1.2.0", "1.3.0", "1.4.0", "1.5.0"}},
 	{"e2e/TestRollingUpgrade", []string{"1.4.0"}},
 	{"e2e/TestRollingUpgradeKeepsEverything", []string{"1.4.0"}},
 	{"old-clients/upgrade", []string{"1.4.0"}},
