@@ -33,6 +33,8 @@ type Partition struct {
 	// ReservedEnd is the lowest offset that a batch may get; see ReserveOffsets. It stays when the log has passed it, so that a
 	// truncation cannot remove the gap.
 	ReservedEnd int64
+	// GapLength is the number of offsets just below ReservedEnd that are known to be fillers. It is 0 until the gap is appended.
+	GapLength int64
 
 	Epoch      int16 // producer epoch with which the next batch goes to the brokers: Group.Recovery
 	EpochStart int64 // the first offset that may have Epoch

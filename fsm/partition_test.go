@@ -230,7 +230,7 @@ func dumpPartition(p *Partition) string {
 	var s strings.Builder
 	fmt.Fprintf(&s, "%s %s next %d seq %d hash %x known %d forgot %v\n", p.TP, p.Name, p.NextOffset, p.Sequence, p.Hash, p.producers.len(), p.forgotProducers)
 	fmt.Fprintf(&s, "  start %d epoch %d from %d last %+v checkpoints %+v %+v cut %d\n", p.LogStart, p.Epoch, p.EpochStart, p.LastBatch, p.HashPoints, p.spacing, p.truncateIndex)
-	fmt.Fprintf(&s, "  spans %+v reserved %d\n", p.Spans, p.ReservedEnd)
+	fmt.Fprintf(&s, "  spans %+v reserved %d gap %d\n", p.Spans, p.ReservedEnd, p.GapLength)
 	for pr := range p.producers.newestFirst() {
 		if p.producers.get(pr.id) != pr {
 			s.WriteString("LOST ")

@@ -60,6 +60,7 @@ func (g *Group) reserveOffsets(a *ReserveOffsets) (r Result) {
 			continue
 		}
 		p.ReservedEnd = max(p.ReservedEnd, res.To)
+		p.GapLength = 0
 		g.noteGap(p.TP.Topic)
 		r.Partitions = append(r.Partitions, p.TP)
 	}
@@ -73,8 +74,19 @@ func mayReserve(end, reservedEnd int64) bool {
 
 // appendGap appends the fillers that must precede the partition's next batch, if any.
 func (g gains) appendGap(p *Partition) {
+	if p.NextOffset < p.ReservedEnd {
+		p.GapLength = p.ReservedEnd - p.NextOffset
+	}
 	for p.NextOffset < p.ReservedEnd {
 		g.append(p, p.End().PlaceGap(p.TP.Topic, p.ReservedEnd-p.NextOffset))
+	}
+}
+
+// truncateGap reserves again what a truncation has removed of a gap.
+func (p *Partition) truncateGap() {
+	if p.NextOffset < p.ReservedEnd {
+		p.ReservedEnd = min(p.ReservedEnd, p.NextOffset+MaxReservedOffsets)
+		p.GapLength = 0
 	}
 }
 
@@ -98,9 +110,10 @@ func (a *Adopted) reservesOffsets() bool {
 	return a != nil && slices.ContainsFunc(a.Partitions, func(p AdoptedPartition) bool { return p.ReservedEnd > 0 })
 }
 
-// reservedEnd reads Partition.ReservedEnd.
+// reservedEnd reads Partition.ReservedEnd and Partition.GapLength.
 func (r *stateReader) reservedEnd(p *Partition) {
 	p.ReservedEnd = r.Int62("end of the reserved offsets")
+	p.GapLength = int64(r.Number("length of the gap", uint64(p.ReservedEnd)))
 	if p.ReservedEnd == 0 || !mayReserve(p.NextOffset, p.ReservedEnd) {
 		r.Fail("%s ends at %d, and has reserved the offsets below %d", p.TP, p.NextOffset, p.ReservedEnd)
 	}

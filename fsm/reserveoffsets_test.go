@@ -63,6 +63,9 @@ func TestGapIsAppendedWithTheNextBatch(t *testing.T) {
 
 			m.expectGapThenBatch(cmd, 3, first)
 			m.Group = reload(t, m.Group)
+			if length := m.Partitions[testTP].GapLength; length != first-3 {
+				t.Errorf("the gap has the length %d", length)
+			}
 			end := m.Partitions[testTP].NextOffset
 			m.expectGapThenBatch(AppendCommand(testTP, makeBatch(batchSpec{})), end, end)
 		})
@@ -107,8 +110,21 @@ func TestNoTruncationRemovesAGap(t *testing.T) {
 				t.Fatalf("the truncation gets %+v", r)
 			}
 			m.Group = reload(t, m.Group)
+			if length := m.Partitions[testTP].GapLength; length != 0 {
+				t.Errorf("%d offsets still count as fillers, although markers may get them", length)
+			}
 			m.expectGapThenBatch(batch, at.Base, 1000)
 		})
+	}
+}
+
+func TestSecondReservationHasNoFillersYet(t *testing.T) {
+	m := openMachine(t)
+	m.applyOne(reserve(testTP, 0, 1000))
+	m.send(batchSpec{})
+	m.applyOne(reserve(testTP, 1001, 1500))
+	if p := m.Partitions[testTP]; p.GapLength != 0 {
+		t.Errorf("the %d offsets below %d count as fillers, but offset 1000 has a record", p.GapLength, p.ReservedEnd)
 	}
 }
 

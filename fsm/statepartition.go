@@ -20,7 +20,7 @@ import (
 //	  followed by their highest id plus 1; 8 if there are late starts (from version 9 on),
 //	  followed by their count, and each one's producer and sequence; 16 if it knows
 //	  transactions (from version 11 on), which follow: see statetransactions.go; 32 if it has
-//	  reserved offsets (from version 19 on), followed by their end
+//	  reserved offsets (from version 19 on), followed by their end and the length of the appended gap
 //	count of producers, the most recent first; each:
 //	  id, epoch, last sequence, clock minus last use, highest dropped offset plus 1
 //	  count of kept batches, the newest first; each:
@@ -64,7 +64,7 @@ func (p *Partition) appendTo(b []byte, nowMs int64) []byte {
 	}
 	b = p.appendTransactions(p.appendLateStarts(b))
 	if p.ReservedEnd > 0 {
-		b = codec.AppendNumbers(b, p.ReservedEnd)
+		b = codec.AppendNumbers(b, p.ReservedEnd, p.GapLength)
 	}
 	b = codec.AppendNumbers(b, int64(p.producers.len()))
 	for pr := range p.producers.newestFirst() {

@@ -161,7 +161,7 @@ func (p *Partition) truncate(a *Truncate, index uint64) {
 	end.Hash = a.Hash
 	p.EpochStart = epochStart
 	p.setEnd(end)
-	p.ReservedEnd = min(p.ReservedEnd, p.NextOffset+MaxReservedOffsets)
+	p.truncateGap()
 	p.truncateSpans()
 	p.LastBatch = partlog.Header{}
 	p.truncateIndex = index

@@ -68,9 +68,8 @@ type Cluster interface {
 	// log. The local broker may still have records below it.
 	LogStart(partition TopicPartition) int64
 
-	// ReservedEnd returns the offset below which a partition gives no offset to a new record, or 0. It exceeds the log end offset
-	// from a recovery or a restore until the next record. Consumers may have positions up to it.
-	ReservedEnd(partition TopicPartition) int64
+	// Reserved returns the offsets that a partition has reserved in its last recovery or restore.
+	Reserved(partition TopicPartition) Reserved
 
 	// BrokerEnd returns an offset that the local broker's log of a served partition has reached.
 	BrokerEnd(partition TopicPartition) (end int64, known bool)
@@ -110,6 +109,14 @@ type Cluster interface {
 
 	// Quorum returns what this node knows of the catalog's Raft group.
 	Quorum() Quorum
+}
+
+// Reserved describes offsets that no record gets, because consumers may have positions among them. The zero value has none.
+type Reserved struct {
+	// End is the lowest offset of a new record. It exceeds the log end offset until there is such a record.
+	End int64
+	// GapLength is the number of offsets just below End that the committed log has filled with fillers.
+	GapLength int64
 }
 
 // Producer commits batches. It may be used from any goroutine.

@@ -97,18 +97,18 @@ func (rq *Requests) EndOffset(ctx context.Context, topic *proxy.Topic, partition
 	return end, nil
 }
 
-// ReservedEnd implements proxy.Cluster.
-func (rq *Requests) ReservedEnd(p proxy.TopicPartition) (end int64) {
+// Reserved implements proxy.Cluster.
+func (rq *Requests) Reserved(p proxy.TopicPartition) (reserved proxy.Reserved) {
 	g := rq.view.GroupOf(p.Topic, p.Partition)
 	if g == nil {
-		return 0
+		return reserved
 	}
 	g.Read(func(s *fsm.Group) {
 		if partition := s.Partitions[fsm.TP(p)]; partition != nil {
-			end = partition.ReservedEnd
+			reserved = proxy.Reserved{End: partition.ReservedEnd, GapLength: partition.GapLength}
 		}
 	})
-	return end
+	return reserved
 }
 
 // BrokerEnd implements proxy.Cluster.

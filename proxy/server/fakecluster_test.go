@@ -56,8 +56,8 @@ type fakeReads struct {
 	asked    []proxy.TopicPartition                                       // of Confirmed
 	nearest  func(rack string, partitions []proxy.TopicPartition) []int32 // ReadReplicas; nil: none
 	starts   map[proxy.TopicPartition]int64                               // committed log starts
-	reserved map[proxy.TopicPartition]int64                               // ReservedEnd
-	follows  map[proxy.TopicPartition]bool                                // what is left out, not
+	reserved map[proxy.TopicPartition]proxy.Reserved
+	follows  map[proxy.TopicPartition]bool // what is left out, not
 
 	checks        int // round trips of Confirmed and UpToDate
 	lastCheck     proxy.LastCheck
@@ -314,7 +314,7 @@ func (c *fakeCluster) LogStart(p proxy.TopicPartition) int64 {
 	return c.reads.starts[p]
 }
 
-func (c *fakeCluster) ReservedEnd(p proxy.TopicPartition) int64 {
+func (c *fakeCluster) Reserved(p proxy.TopicPartition) proxy.Reserved {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.reads.reserved[p]

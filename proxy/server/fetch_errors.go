@@ -70,7 +70,7 @@ func (f *fetchState) outOfRange(p *fetchPart) (code int16, start int64) {
 		return kerr.OffsetOutOfRange.Code, first
 	case p.offset < first:
 		return kerr.OffsetOutOfRange.Code, -1
-	case p.followed, p.offset <= p.reservedEnd:
+	case p.followed, p.offset <= p.reserved.End:
 		return kerr.OffsetNotAvailable.Code, -1
 	}
 	end, err := f.r.Cluster.EndOffset(ctx, p.topic, p.partition, false)

@@ -31,7 +31,7 @@ func (r *request) readsNoEmptyBatch() bool { return r.Version <= lastFetchOfKafk
 //
 // The settings may lag behind the state machine, and a gap may arrive during a long poll. Reserved offsets therefore count by themselves.
 func (r *request) mayHaveFillers(p *fetchPart) bool {
-	return p.reservedEnd > 0 || p.topic != nil && r.Settings.MayHaveFillers(p.topic)
+	return p.reserved.End > 0 || p.topic != nil && r.Settings.MayHaveFillers(p.topic)
 }
 
 // mayHaveFillers skips the lookup if no topic of the request had fillers when it arrived. p may be nil.
@@ -82,9 +82,7 @@ func skipKnownGaps(r *request, readCommitted bool, parts fetchParts) {
 	for i := range parts {
 		p := &parts[i]
 		if p.served() && r.mayHaveFillers(p) {
-			end := r.c.srv.slots.gaps.endOf(r.gapStartOf(readCommitted, p))
-			p.skipped = end - p.offset
-			p.offset = end
+			p.moveTo(r.c.srv.slots.gaps.endOf(r.gapStartOf(readCommitted, p)))
 		}
 	}
 }

@@ -18,13 +18,13 @@ type fetchPart struct {
 	topic     *proxy.Topic // as the View had it; nil if it did not
 	partition int32
 	offset    int64 // at which the broker is asked
-	skipped   int64 // offset minus the client's; see skipKnownGaps and awaitReservedOffsets
+	skipped   int64 // offset minus the client's; see skipKnownGaps and passReservedOffsets
 	maxBytes  int32 // as the client has asked
 	limit     int   // bytes of records, by the partition's limit and the request's
 	start     int64 // committed log start offset, if it is served here
 	code      int16 // why this node does not serve it, 0 if it does
 
-	reservedEnd int64 // see proxy.Cluster.ReservedEnd
+	reserved proxy.Reserved
 
 	followed bool   // served, and led by another node
 	replica  int32  // the preferred read replica, 0 if none
@@ -41,6 +41,12 @@ func (p *fetchPart) hasError() bool { return p.code != 0 }
 
 // isMoved reports whether the broker is asked at another offset than the client's.
 func (p *fetchPart) isMoved() bool { return p.skipped != 0 }
+
+// moveTo sets the offset at which the broker is asked.
+func (p *fetchPart) moveTo(offset int64) {
+	p.skipped += offset - p.offset
+	p.offset = offset
+}
 
 // hasSmallLimit reports whether a merged batch may exceed the partition's limit.
 func (p *fetchPart) hasSmallLimit() bool { return p.limit < kafkawire.MaxMergedBytes }
@@ -128,7 +134,7 @@ func locateParts(r *request, named namedTopics, parts fetchParts) (*proxy.View, 
 			p := &parts[i]
 			p.topic, p.code = lookUpPart(view, named, p)
 			if p.topic.Has(p.partition) {
-				p.reservedEnd = r.Cluster.ReservedEnd(p.topic.At(p.partition))
+				p.reserved = r.Cluster.Reserved(p.topic.At(p.partition))
 			}
 			traits.epochs = traits.epochs || p.batchEpoch() > 0
 			traits.compacted = traits.compacted || r.mayHaveFillers(p)

@@ -23,11 +23,15 @@ func withReservedOffsets(t *testing.T) *fixture {
 	f := newFixture(t, nil)
 	f.createTopic("orders", 1, nil)
 	f.appendBehind("orders", wiretest.WithProducer(batchOf("old"), applierProducer, 0, 0))
+	f.reserve(proxy.Reserved{End: reservedEnd})
+	return f
+}
+
+func (f *fixture) reserve(offsets proxy.Reserved) {
 	partition := f.cluster.View().Topics["orders"].At(0)
 	f.cluster.mu.Lock()
 	defer f.cluster.mu.Unlock()
-	f.cluster.reads.reserved = map[proxy.TopicPartition]int64{partition: reservedEnd}
-	return f
+	f.cluster.reads.reserved = map[proxy.TopicPartition]proxy.Reserved{partition: offsets}
 }
 
 func fetchOrders(c *rawClient, version int16, offset int64, wait time.Duration) kmsg.FetchResponseTopicPartition {
@@ -57,6 +61,7 @@ func TestFetchWaitsAmongReservedOffsets(t *testing.T) {
 func TestConsumerAmongReservedOffsetsSkipsNothing(t *testing.T) {
 	const position = 200
 	f := withReservedOffsets(t)
+	f.reserve(proxy.Reserved{End: reservedEnd, GapLength: reservedEnd - 1})
 	c := f.dial()
 
 	f.appendBehind("orders", kafkawire.AppendGapFiller(nil, 100, applierProducer, 0, 1))
@@ -69,6 +74,25 @@ func TestConsumerAmongReservedOffsetsSkipsNothing(t *testing.T) {
 	for _, offset := range []int64{1, position, reservedEnd} {
 		got := fetchOrders(c, 12, offset, time.Minute)
 		if all := spans(t, got.RecordBatches); !slices.Equal(all, [][3]int64{{reservedEnd, 0, 1}}) {
+			t.Errorf("at offset %d: batches %v, error %d", offset, all, got.ErrorCode)
+		}
+	}
+}
+
+func TestConsumerPassesALongGapInOneFetch(t *testing.T) {
+	f := withReservedOffsets(t)
+	f.reserve(proxy.Reserved{End: reservedEnd, GapLength: reservedEnd - 1})
+	for offset := range int32(reservedEnd - 1) {
+		f.appendBehind("orders", kafkawire.AppendGapFiller(nil, 1, applierProducer, 0, offset+1))
+	}
+	f.appendBehind("orders", wiretest.WithProducer(batchOf("new"), applierProducer, 0, reservedEnd))
+
+	c := f.dial()
+	for offset, want := range map[int64]int64{0: 0, 1: reservedEnd, 200: reservedEnd} {
+		req := fetchOf(time.Minute, fetchPart{name: "orders", offset: offset})
+		req.Topics[0].Partitions[0].PartitionMaxBytes = 500
+		got := do[*kmsg.FetchResponse](c, 12, req).Topics[0].Partitions[0]
+		if all := spans(t, got.RecordBatches); !slices.Equal(all, [][3]int64{{want, 0, 1}}) {
 			t.Errorf("at offset %d: batches %v, error %d", offset, all, got.ErrorCode)
 		}
 	}

@@ -59,7 +59,7 @@ func (s *Server) offsetForLeaderEpoch(r *client.Request, req *kmsg.OffsetForLead
 				p.ErrorCode = kerr.NotLeaderForPartition.Code
 				continue
 			}
-			end = max(end, r.Cluster.ReservedEnd(topic.At(asked.Partition)))
+			end = max(end, r.Cluster.Reserved(topic.At(asked.Partition)).End)
 			p.LeaderEpoch, p.EndOffset = endOfEpoch(r, topic, asked, end)
 		}
 	}
