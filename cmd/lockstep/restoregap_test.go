@@ -2,11 +2,13 @@ package main
 
 import (
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"lockstep/configs"
 	"lockstep/internal/backup/archive"
+	"lockstep/internal/backup/format"
 	"lockstep/internal/backup/restore"
 )
 
@@ -62,5 +64,39 @@ func TestRestoreUsesNoOffsetTwice(t *testing.T) {
 	c.produce(c.client(c.kafka(1)), "orders", "reused", 3, 1)
 	if r := c.firstFrom("orders", 5); r.Offset != 5 {
 		t.Errorf("with --skip-offsets 0, the first new record has offset %d", r.Offset)
+	}
+}
+
+func TestRestoreUnderADeletedName(t *testing.T) {
+	c := startBackedUp(t, func(*configs.Config) {})
+	for topic, records := range map[string]int{"orders": 20, "corrected": 5} {
+		c.createTopic(1, topic, 1)
+		c.produce(c.client(c.kafka(1)), topic, "old", 1, records)
+	}
+	c.point()
+	c.deleteTopic(1, "orders")
+	c.awaitOutput(2, restoreCommand, []string{"--topic", "corrected", "--as", "orders", "--yes"}, 0, `orders +0:20\n`)
+
+	// The log ends with its last record, and the backup knows the reservation.
+	c.point()
+	p := c.plan(restore.Request{Topic: "orders", At: time.Now(), As: "copy"})
+	if got := p.Topics[0]; got.Offsets != 5 || got.FirstNewOffsets[0] != 5 {
+		t.Errorf("a copy under a new name is planned as %+v", got)
+	}
+	store, err := archive.New(c.nodes[1].cfg.Backup)
+	if err != nil {
+		t.Fatal(err)
+	}
+	chosen, err := store.Choose(c.ctx, archive.Selector{Topic: "orders", At: p.Time})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := chosen.State.Partitions[format.TP{Topic: chosen.TopicID}]; got.End != 5 || got.ReservedEnd != 20 {
+		t.Errorf("the restore point has %+v", got)
+	}
+
+	c.produce(c.client(c.kafka(1)), "orders", "new", 1, 1)
+	if r := c.firstFrom("orders", 12); r.Offset != 20 {
+		t.Errorf("the first new record has offset %d", r.Offset)
 	}
 }

@@ -200,7 +200,7 @@ func TestTopicsAreServedAsTheyFinish(t *testing.T) {
 	c.createTopic(1, "seed", 1)
 	c.point()
 	c.awaitOutput(2, restoreCommand, []string{"--topic", "seed", "--as", "high", "--skip-offsets", "1000000000", "--dry-run"}, 0,
-		`high +1 +0 .* 1000000000 `, `79\.\d MiB for each broker`, `about 3 min until all is served, and 3 min more`, `warning: .* 1000000000 offsets without a record`)
+		`high +1 +0 .* 1000000000 +0 `, `a gap of 1000000000 offsets .* about 3 min`, `high +0:1000000000\n`)
 	c.prints(2, restoreCommand, []string{"--topic", "seed", "--as", "high", "--skip-offsets", "5100000", "-y"}, 0)
 	want := c.twoPoints("small")
 	c.produce(c.client(c.kafka(1)), "high", "last", 1, 1)

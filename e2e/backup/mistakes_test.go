@@ -174,15 +174,24 @@ func TestKindsOfTopics(t *testing.T) {
 		s.same(topic, topic+"-1")
 	}
 
+	s.Node(2).Must(t, "restore", "--topic", "cut", "--as", "far", "--skip-offsets", strconv.Itoa(far), "--yes")
+	s.must(s.cl.ProduceSync(t.Context(), &kgo.Record{Topic: "far", Key: []byte("brings the gap")}).FirstErr())
+	s.transact("far", 3)
+	_, err = (&kmsg.DeleteRecordsRequest{TimeoutMillis: 60_000, Topics: []kmsg.DeleteRecordsRequestTopic{{Topic: "far",
+		Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: far}}}}}).RequestWith(t.Context(), s.cl)
+	s.must(err)
+	s.Node(1).Must(t, "backup", "now", "--full")
+
+	// The offsets below the log start offset are padded, which takes long enough for the kills.
 	done := make(chan error, 1)
 	go func() {
-		_, err := s.Node(2).CLI(t.Context(), "restore", "--topic", "cut", "--as", "far", "--skip-offsets", strconv.Itoa(far), "--yes")
+		_, err := s.Node(2).CLI(t.Context(), "restore", "--topic", "far", "--as", "far-2", "--yes")
 		done <- err
 	}()
 	for _, kill := range []func(){func() { s.must(s.Node(2).Proc.Kill9()); s.Node(2).StartProxy(t) }, func() { s.Node(2).Broker.Kill9(t); s.RestartBrokerOf(s.Node(2)) }} {
 		seen := int64(-1)
 		harness.WaitFor(t, "the restore to go on", time.Minute, func(ctx context.Context) error {
-			end, err := harness.EndOffset(ctx, s.Node(2).Broker.Addr(), "far", 0)
+			end, err := harness.EndOffset(ctx, s.Node(2).Broker.Addr(), "far-2", 0)
 			if err == nil && seen < 0 {
 				seen = end
 			}
@@ -194,12 +203,8 @@ func TestKindsOfTopics(t *testing.T) {
 		kill()
 	}
 	s.must(<-done)
-	s.transact("far", 3)
-	_, err = (&kmsg.DeleteRecordsRequest{TimeoutMillis: 60_000, Topics: []kmsg.DeleteRecordsRequestTopic{{Topic: "far",
-		Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: far}}}}}).RequestWith(t.Context(), s.cl)
-	s.must(err)
-	s.Node(1).Must(t, "backup", "now", "--full")
-	for _, topic := range []string{"adopted-1", "compacted-1", "stamped-1", "far"} {
+	s.same("far", "far-2")
+	for _, topic := range []string{"adopted-1", "compacted-1", "stamped-1"} {
 		s.Node(1).Must(t, "restore", "--topic", topic, "--as", topic+"-2", "--yes")
 		s.same(topic, topic+"-2")
 	}
