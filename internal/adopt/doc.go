@@ -67,5 +67,5 @@
 // Package brokersettings knows what a migration does to each setting of the broker, and package ignored finds the configs that a
 // cluster will not obey. Package leaving records how far a node has come in leaving its cluster.
 //
-// This folder may import broker, cluster, configs, fsm, kafkaconfig, proxy, raft, replica, security, sys, transport.
+// This folder may import broker, cluster, configs, fsm, kafkaconfig, kafkawire, proxy, raft, replica, security, sys, transport.
 package adopt
