@@ -7,7 +7,7 @@ import (
 )
 
 // releaseBudget is what the steps of a release may take together on two cores.
-const releaseBudget = 235 * minute
+const releaseBudget = 245 * minute
 
 // buildPreviousRelease builds 1.4.0 (harness.NinthRelease), beside which pauses are judged.
 const buildPreviousRelease = `dir=$(dirname "$LOCKSTEP_BIN") && rm -rf "$dir" && mkdir -p "$dir" &&
@@ -61,6 +61,7 @@ var releaseSteps = []releaseStep{
 	{"e2e/TestCoordinatorKills", []string{"When the coordinator is lost"}},
 	{"e2e/TestPausedCoordinator", []string{"Committed offsets never"}},
 	{"e2e/TestRecoveryGap", []string{"After [`lockstep recover`]"}},
+	{"ways-out", []string{"After [`lockstep recover`]"}},
 	{"e2e/TestTransactions", []string{"A `read_committed` consumer"}},
 	{"witness/short", nil},
 	{"e2e/auth/TestSCRAMUsers", []string{"A client may do what", "No password"}},
