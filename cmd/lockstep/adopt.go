@@ -68,7 +68,7 @@ therefore continue after a gap in their offsets, and the command prints the firs
 	cmd.Flags().BoolVar(&all, "all", false, "adopt every topic that is not in conflict; a conflict is reported, with exit code 1")
 	cmd.Flags().Int32Var(&o.From, "from", 0, "id of the node whose broker has the correct copy")
 	cmd.Flags().Int32SliceVar(&o.Discard, "discard", nil, "ids of the nodes whose differing copies are to be deleted")
-	cmd.Flags().BoolVar(&o.AbortOpen, "abort-open", false, "abort the transactions that are open in the topics")
+	cmd.Flags().BoolVar(&o.AbortOpen, "abort-open", false, "abort the open transactions, but finish an earlier cluster's commits")
 	cmd.Flags().Int64Var(&skipOffsets, "skip-offsets", 0, "leave exactly this many offsets unused at the end of each partition; default: "+
 		"an estimate for the topics of an earlier cluster, and none for others")
 	return cmd

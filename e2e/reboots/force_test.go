@@ -19,7 +19,7 @@ import (
 const (
 	// maxAge is how far the offsets on a broker may be behind the cluster's.
 	maxAge = 10 * time.Second
-	// inFlight is how long before a failure a client may have been told of something that had not reached the kept broker.
+	// inFlight is how long before a failure a client of several nodes may have been told of something that the kept broker lacks.
 	inFlight = 2 * time.Second
 
 	quickRetention = "log.retention.check.interval.ms=1000\nlog.initial.task.delay.ms=1000\n"
@@ -79,7 +79,7 @@ func (s *site) forceOnTheLastOfThree() {
 
 	history := s.failAfterCommits(func() {
 		for _, a := range s.running {
-			a.distrust(time.Now().Add(-inFlight), "producer", "consumer")
+			a.distrust(time.Now().Add(-inFlight), "producer", "consumer", "transactions")
 		}
 		for _, m := range s.machines[1:] {
 			m.down(crash)
@@ -143,10 +143,6 @@ func (s *site) failAfterCommits(fail func()) (history []commitsAt) {
 		history = append(history, commitsAt{time.Now(), groups})
 	}
 
-	// The markers of a transaction reach the broker after its commit is acknowledged.
-	for _, a := range s.running {
-		a.distrust(time.Now().Add(-inFlight), "transactions")
-	}
 	fail()
 	s.killApplications()
 	return history

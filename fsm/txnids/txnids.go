@@ -95,6 +95,19 @@ func (t *TransactionalID) LacksOffsets() bool {
 	return t.State == TransactionOpen && t.offsets.LacksOffsets()
 }
 
+// StagedPartitions yields the consumer group and the partition of each offset that the transaction commits, until it is completed.
+func (t *TransactionalID) StagedPartitions() iter.Seq2[string, partlog.TP] {
+	return func(yield func(string, partlog.TP) bool) {
+		for group, offsets := range t.offsets {
+			for tp := range offsets {
+				if !yield(group, tp) {
+					return
+				}
+			}
+		}
+	}
+}
+
 // Uncompleted reports whether the transaction is open or prepared.
 func (t *TransactionalID) Uncompleted() bool {
 	return t.State == TransactionOpen || t.State == TransactionPrepared

@@ -30,8 +30,8 @@ type Config struct {
 	// Ignored returns a line for each config of the local broker, its groups and a topic that the cluster will not obey. It may be
 	// nil. Any goroutine.
 	Ignored func(ctx context.Context, topic string) []string
-	// Tables reads what an earlier cluster has noted on the local broker. It may be nil.
-	Tables standalone.TableReader
+	// Tables reads what an earlier cluster has noted on the local broker, and finishes that cluster's transactions. It may be nil.
+	Tables EarlierBroker
 	// Defaults returns the cluster's default topic configs, as far as they are known. It is set if Tables is. Any goroutine.
 	Defaults func() map[string]string
 	// Flush gives the local broker the committed offsets and the groups' configs (standalone.Keeper). It is nil without a broker.
@@ -102,6 +102,7 @@ func New(cfg Config, n *raftnode.Node, v View, requests Requests, transactions T
 		brokers.awaitAll = cfg.AutoAdopt
 		brokers.ignored = cfg.Ignored
 		brokers.earlier.broker = cfg.Tables
+		brokers.finisher = cfg.Tables
 		brokers.earlier.defaults = cfg.Defaults
 		brokers.tookOver = cfg.TakeOver != nil && cfg.TakeOver.Founder
 	}

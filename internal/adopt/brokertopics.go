@@ -46,6 +46,7 @@ type BrokerTopics struct {
 
 	restoring watch.Value[[]string] // sorted; see restore.go
 	earlier   earlierState
+	finisher  EarlierBroker // Config.Tables
 }
 
 // NewBrokerTopics returns BrokerTopics, and registers the peer calls by which other nodes ask this
@@ -76,13 +77,15 @@ type scanQuery struct {
 // handleScan reads a topic on the local broker.
 func (b *BrokerTopics) handleScan(ctx context.Context, q scanQuery) (*foreigntopics.Content, error) {
 	if q.AbortOpen {
-		if err := b.foreign.AbortOpen(ctx, q.Name); err != nil {
+		if err := b.endOpen(ctx, q.Name); err != nil {
 			return nil, err
 		}
 	}
 	content, err := b.foreign.Scan(ctx, q.Name, q.Topic)
 	if err == nil && broker.HasPermissive(content.Config) { // a node has had the topic, and has not handed it back
-		err = b.earlier.applyTo(ctx, q.Name, content)
+		if err = b.applyDecisions(ctx, q.Name, content); err == nil {
+			err = b.earlier.applyTo(ctx, q.Name, content)
+		}
 	}
 	if err == nil && q.Senders && b.tookOver { // producer ids of different brokers collide, so only the founder's are kept
 		content.KeepSenders()

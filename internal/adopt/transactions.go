@@ -38,23 +38,31 @@ func (p *adoptPlan) refuseOpen() error {
 	if len(nodes) == 0 {
 		return nil
 	}
+	if p.same[nodes[0]].OnlyCommitted {
+		return fmt.Errorf("%w: on the broker of node %d %s; `lockstep adopt %s --abort-open` finishes it",
+			ErrNotAdoptable, nodes[0], p.same[nodes[0]].Open, p.request.Topic)
+	}
 	return fmt.Errorf("%w: on the broker of node %d %s; let its producer end it, or abort it with `lockstep adopt %s --abort-open`",
 		ErrNotAdoptable, nodes[0], p.same[nodes[0]].Open, p.request.Topic)
 }
 
-// abortOpen aborts the open transactions on the source brokers, and reads the copies again. It is called when nothing
+// abortOpen ends the open transactions on the source brokers, and reads the copies again. It is called when nothing
 // else stands in the way of the adoption.
 func (a *Adopter) abortOpen(ctx context.Context, p *adoptPlan, topic uint64) error {
 	nodes := p.withOpen()
 	var aborted []string
+	var abortedOn []int32
 	for _, id := range nodes {
-		aborted = append(aborted, fmt.Sprintf("on the broker of node %d %s", id, p.same[id].Open))
+		if !p.same[id].OnlyCommitted {
+			abortedOn = append(abortedOn, id)
+			aborted = append(aborted, fmt.Sprintf("on the broker of node %d %s", id, p.same[id].Open))
+		}
 	}
 
-	a.log.Warn("aborting the open transactions of a topic that brokers hold", "topic", p.request.Topic, "nodes", nodes)
+	a.log.Warn("ending the open transactions of a topic that brokers hold", "topic", p.request.Topic, "nodes", nodes)
 	if err := a.compareCopies(ctx, p, topic, nodes...); err != nil {
 		return err
 	}
-	p.discard, p.result = nil, AdoptResult{AbortedOn: nodes, Aborted: aborted}
+	p.discard, p.result = nil, AdoptResult{AbortedOn: abortedOn, Aborted: aborted}
 	return p.decide(a.node.WithBroker(a.node.Catalog().Voters()))
 }

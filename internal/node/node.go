@@ -16,6 +16,7 @@ import (
 	"lockstep/configs"
 	"lockstep/fsm"
 	"lockstep/internal/admin"
+	"lockstep/internal/adopt/decisions"
 	"lockstep/internal/adopt/exchange"
 	"lockstep/internal/adopt/standalone"
 	"lockstep/internal/broker"
@@ -63,6 +64,7 @@ type Node struct {
 type departures struct {
 	exchange   *exchange.Exchange
 	standalone *standalone.Keeper
+	decisions  *decisions.Writer
 }
 
 // clientPorts says who may reach the listeners, when, and at which addresses.
@@ -117,6 +119,8 @@ func newNode(c core) (Process, error) {
 // build creates the components that need the broker's clients and Raft.
 func (n *Node) build() (err error) {
 	cfg, log := n.cfg, n.log
+	n.departures.decisions = decisions.NewWriter(decidingNode{keptNode{n}}, n.broker.cfg, log.Named("broker"))
+	n.raft.Catalog().OnDecisions(n.departures.decisions.NoteCommits)
 	if err := n.buildReplicas(); err != nil {
 		return err
 	}
@@ -125,6 +129,7 @@ func (n *Node) build() (err error) {
 		return err
 	}
 	n.departures.standalone = standalone.NewKeeper(keptNode{n}, n.broker.cfg, log.Named("broker"))
+	n.departures.standalone.BeforeOffsets = n.departures.decisions.Store
 	ofParts := n.partsConfig()
 	ofParts.SharePartitions.DeadLetters = deadLetterCluster{n}
 	ofParts.Replicas = n.replicas.rebuilder
@@ -313,6 +318,7 @@ func (n *Node) Open() error {
 	n.background.passing.Go(func() { n.runThrottle(ctx) })
 	n.background.passing.Go(func() { n.departures.exchange.Run(ctx) })
 	n.background.passing.Go(func() { n.departures.standalone.Run(ctx) })
+	n.background.passing.Go(func() { n.departures.decisions.Run(ctx) })
 	n.background.passing.Go(func() { n.safe.saved.countWaiting(ctx) })
 	n.background.passing.Go(func() { n.safe.saved.KeepPruning(ctx, n.replicas.rebuilder.TopicToSearch) })
 	if err := n.proxy.Listen(); err != nil {
@@ -360,7 +366,8 @@ func (n *Node) Close() error {
 	n.retention.Close()
 	n.parts.Close()
 	n.certs.Close()
-	errs = append(errs, n.departures.standalone.Close(), n.access.Close(), n.closeReplicas(), n.replicas.segments.Close(), n.raft.Close(), n.broker.Close())
+	errs = append(errs, n.departures.standalone.Close(), n.departures.decisions.Close())
+	errs = append(errs, n.access.Close(), n.closeReplicas(), n.replicas.segments.Close(), n.raft.Close(), n.broker.Close())
 	n.broker.network.Close()
 	return errors.Join(errs...)
 }

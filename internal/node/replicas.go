@@ -70,6 +70,7 @@ func (n *Node) applierConfig() apply.Config {
 		AnotherDurable: func(group uint32, index uint64) bool { return n.parts.Monitor.AnotherDurable(group, index) },
 		LagsAsFollower: func(group uint32) bool { return n.parts.Monitor.LagsAsFollower(group) },
 		Awaited:        func(group uint32) bool { return n.raft.Group(group).Awaited() },
+		AwaitDecision:  n.departures.decisions.AwaitDecision,
 		Logger:         n.log}
 }
 

@@ -119,7 +119,7 @@ func (c *Transactions) add(a *txnids.AddToTransaction, done func(int16)) {
 // certain then. The producer's next transaction waits for the markers.
 func (c *Transactions) EndTransaction(p proxy.TransactionalProducer, commit bool, done func(int16)) {
 	decide := txnids.DecideTransaction{Requester: requester(p), Commit: commit}
-	c.enqueue(p.ID, fsm.Binary(&decide), func(r fsm.TransactionResult) { done(r.Code) })
+	c.decide(&decide, func(r fsm.TransactionResult) { done(r.Code) })
 }
 
 // EndAndRaise implements proxy.Transactions. Only producers taken over from a broker use protocol V2 (KIP-890).
@@ -137,12 +137,38 @@ func (c *Transactions) EndAndRaise(ctx context.Context, p proxy.TransactionalPro
 		go done(-1, -1, code)
 		return
 	}
-	c.enqueue(p.ID, fsm.Binary(&decide), func(r fsm.TransactionResult) {
+	c.decide(&decide, func(r fsm.TransactionResult) {
 		if !decide.Raises {
 			r.ProducerEpoch = txnids.NoProducer
 		}
 		giveProducer(r, done)
 	})
+}
+
+// decide proposes a decision. In a cluster of one, a commit is acknowledged only when the broker has it, because nothing else would
+// outlive data_dir. If the broker does not take it, the client's retry finds the transaction decided, and waits again.
+func (c *Transactions) decide(d *txnids.DecideTransaction, done func(fsm.TransactionResult)) {
+	c.enqueue(d.ID, fsm.Binary(d), func(r fsm.TransactionResult) {
+		if r.Code != 0 || !d.Commit || c.cfg.StoreCommits == nil {
+			done(r)
+			return
+		}
+		go func() { // the proposer's goroutine must not wait
+			if c.storeIfAlone() != nil {
+				r.Code = kerr.CoordinatorNotAvailable.Code
+			}
+			done(r)
+		}()
+	})
+}
+
+func (c *Transactions) storeIfAlone() error {
+	if len(c.node.WithBroker(c.node.Catalog().Voters())) > 1 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(c.ctx, submitTimeout)
+	defer cancel()
+	return c.cfg.StoreCommits(ctx)
 }
 
 // StageOffsets implements proxy.Transactions.

@@ -29,6 +29,8 @@ type Config struct {
 
 	// BrokerSettings returns the brokers' settings that are in force. It must not block. A witness has none.
 	BrokerSettings func() map[string]string
+	// StoreCommits returns when the local broker has the decision and the offsets of every commit in this node's catalog. It may be nil.
+	StoreCommits func(context.Context) error
 
 	// Overrides for tests; 0 selects endWait, stuckAfter and forgetAfter.
 	EndWait, StuckAfter, ForgetAfter time.Duration

@@ -292,6 +292,11 @@ func (k *Keeper) writeGroups(ctx context.Context, groups []*group, replicas *rep
 	// After one timeout, the other groups do not wait for theirs.
 	ctx, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
+	if len(groups) > 0 && k.BeforeOffsets != nil {
+		if err := k.BeforeOffsets(ctx); err != nil {
+			giveUp(err)
+		}
+	}
 
 	var writers sync.WaitGroup
 	for _, b := range k.admins[:min(connections, (len(groups)+connections-1)/connections)] {

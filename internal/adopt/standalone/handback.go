@@ -23,12 +23,14 @@ type Report struct {
 	Unknown []string
 	// Refused have a config that the broker does not accept.
 	Refused []string
-	// Aborted had an open transaction.
+	// Committed had an open transaction that the cluster had committed.
+	Committed []string
+	// Aborted had an open transaction without that decision.
 	Aborted []string
 }
 
-// HandBack makes a broker fit to serve clients itself. It gives the topics their own configs, aborts their open transactions, which
-// no coordinator would end, and undoes the node's settings on the broker. The state may be empty, and the call may be repeated. No
+// HandBack makes a broker fit to serve clients itself. It gives the topics their own configs, ends their open transactions, which
+// no coordinator would do, and undoes the node's settings on the broker. The state may be empty, and the call may be repeated. No
 // node may run on the broker.
 func HandBack(ctx context.Context, b *broker.Admin, s State) (r Report, err error) {
 	if err := b.LearnConfigNames(ctx); err != nil {
@@ -50,6 +52,7 @@ func HandBack(ctx context.Context, b *broker.Admin, s State) (r Report, err erro
 	r = h.report
 	slices.Sort(r.Unknown)
 	slices.Sort(r.Refused)
+	slices.Sort(r.Committed)
 	slices.Sort(r.Aborted)
 	if err != nil {
 		return r, err
@@ -95,7 +98,7 @@ func (h *handBack) topic(ctx context.Context, info broker.TopicInfo) error {
 		h.note(&h.report.Unknown, info.Name)
 	}
 
-	if err := h.abortOpen(ctx, info); err != nil {
+	if err := h.endOpen(ctx, info); err != nil {
 		return err
 	}
 	refused, err := h.broker.SetOwnTopicConfig(ctx, info.Name, t.Config)
@@ -130,9 +133,13 @@ func keepingRecords(has map[string]string) map[string]string {
 	return config
 }
 
-func (h *handBack) abortOpen(ctx context.Context, info broker.TopicInfo) error {
-	open, err := h.broker.OpenProducers(ctx, info.Name, info.Partitions)
-	if err != nil || len(open) == 0 {
+// endOpen finishes the committed transactions, and aborts the others.
+func (h *handBack) endOpen(ctx context.Context, info broker.TopicInfo) error {
+	committed, undecided, err := h.state.Decisions.CommitOpen(ctx, h.broker, info)
+	if len(committed) > 0 {
+		h.note(&h.report.Committed, info.Name)
+	}
+	if err != nil || len(undecided) == 0 {
 		return err
 	}
 	h.note(&h.report.Aborted, info.Name)

@@ -68,6 +68,9 @@ type Replica struct {
 
 // Keeper keeps one broker ready to go on alone.
 type Keeper struct {
+	// BeforeOffsets runs between reading offsets and writing them, and must succeed (decisions.Writer.Store). Set it before Run.
+	BeforeOffsets func(context.Context) error
+
 	node   Node
 	log    hclog.Logger
 	admins []*broker.Admin

@@ -9,11 +9,12 @@ import (
 	"strings"
 	"time"
 
+	"lockstep/internal/adopt/decisions"
 	"lockstep/internal/broker"
 )
 
 // StateTopic is the table that holds a State. Its values are JSON. Readers skip the keys and fields that they do not know.
-const StateTopic = broker.ScratchTopic + "-state"
+const StateTopic = decisions.Topic
 
 const (
 	clusterKey  = "cluster"
@@ -28,6 +29,8 @@ type State struct {
 	Cluster
 	Topics map[string]Topic // by name
 	Groups map[string]Group // by name, which is shortened if it is very long
+	// Decisions has the transactions whose markers or offsets the broker may lack. Release 1.5.0 has stored none.
+	Decisions decisions.Table
 }
 
 // Cluster describes the cluster as the node last saw it.
@@ -108,7 +111,11 @@ func decode(rows map[string][]byte) (State, error) {
 		return State{}, ErrNoState
 	}
 
-	s := State{Topics: make(map[string]Topic)}
+	table, key, err := decisions.Decode(rows)
+	if err != nil {
+		return State{}, damaged(key, err)
+	}
+	s := State{Topics: make(map[string]Topic), Decisions: table}
 	if err := json.Unmarshal(rows[clusterKey], &s.Cluster); err != nil {
 		return State{}, damaged(clusterKey, err)
 	}
@@ -124,7 +131,6 @@ func decode(rows map[string][]byte) (State, error) {
 		s.Topics[name] = t
 	}
 
-	var err error
 	s.Groups, err = decodeGroups(rows)
 	return s, err
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"lockstep/internal/adopt/decisions"
 	"lockstep/internal/adopt/leaving"
 	"lockstep/internal/adopt/standalone"
 	"lockstep/internal/raft/raftnode"
@@ -26,7 +27,11 @@ func (l *departure) decideAlone(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	l.sayWhatIsMissing(kept, reports)
+	partial, err := l.findPartial(ctx, kept)
+	if err != nil {
+		return fmt.Errorf("nothing is changed: %w", err)
+	}
+	l.sayWhatIsMissing(kept, partial, reports)
 	if !l.Confirm("Leave Lockstep now?") {
 		return errDeclined
 	}
@@ -83,16 +88,16 @@ func (l *departure) ownNodeServes(ctx context.Context) bool {
 	return err != nil || own.Stage == leaving.Open
 }
 
-func (l *departure) sayWhatIsMissing(kept standalone.State, reports map[int32]memberReport) {
-	l.say("The cluster ends for good, and the broker of node %d goes on with what it has. Open transactions are aborted.", l.self())
+func (l *departure) sayWhatIsMissing(kept standalone.State, partial []decisions.Partial, reports map[int32]memberReport) {
+	l.say("The cluster ends for good, and the broker of node %d goes on with what it has.", l.self())
 	l.say("The node last noted a change on the broker at %s.", kept.Written.Local().Format("2006-01-02 15:04:05 MST"))
 	l.say("The broker may lack:")
-	l.say("  - the offsets, configs, users and ACLs of the node's last 10 s, so consumers may repeat records")
+	l.say("  - the configs, users and ACLs of the node's last 10 s, and offsets outside transactions, so consumers may repeat records")
 	l.say("  - acknowledged records that it had not got yet, or that it has lost in a power cut")
 	if len(reports) > 0 {
 		l.say("  - all that the other nodes accepted while this node or its broker was down")
 	}
-	l.say("A transaction that was committed in the last moment may be aborted in some of its partitions.")
+	l.sayTransactions(partial)
 	if kept.Incomplete != "" {
 		l.say("Take care: at that time the broker %s.", kept.Incomplete)
 	}

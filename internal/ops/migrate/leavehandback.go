@@ -132,6 +132,11 @@ func (l *departure) handBack(ctx context.Context) error {
 			return err
 		}
 		l.sayHandedBack(report)
+		if l.state.Forced { // otherwise the node has just written every offset
+			if err := kept.Decisions.CommitOffsets(ctx, b); err != nil {
+				return err
+			}
+		}
 		l.lowerOffsets(ctx, kept)
 		syscall.Sync() // Kafka does not fsync, and no Raft log brings back what a power cut takes from now on
 		return standalone.Forget(ctx, b)
@@ -159,6 +164,9 @@ func (l *departure) lowerOffsets(ctx context.Context, kept standalone.State) {
 }
 
 func (l *departure) sayHandedBack(r standalone.Report) {
+	if len(r.Committed) > 0 {
+		l.say("Committed transactions got their missing markers in the topics %q.", r.Committed)
+	}
 	if len(r.Aborted) > 0 {
 		l.say("Open transactions were aborted in the topics %q.", r.Aborted)
 	}

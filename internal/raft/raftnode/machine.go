@@ -61,7 +61,8 @@ type changes struct {
 	catalog    watch.Index  // see versions
 	atMs       atomic.Int64 // this node's time; set with machine.mu held
 
-	onGrowth atomic.Pointer[func(bytes int)]
+	onGrowth    atomic.Pointer[func(bytes int)]
+	onDecisions atomic.Pointer[func(state *fsm.Group, replaced bool)]
 }
 
 func newMachine(group uint32, fatal func(error), stopped <-chan struct{}) *machine {
@@ -79,6 +80,7 @@ func (m *machine) Apply(l *raft.Log) any {
 
 	m.mu.Lock()
 	results, err := m.state.ApplyInTerm(l.Term, l.Index, l.Data)
+	m.noteDecisions(results, false)
 	growth := m.state.Growth
 	versions := m.versions()
 	m.changes.atMs.Store(time.Now().UnixMilli())
@@ -145,6 +147,7 @@ func (m *machine) publish(index uint64, v versions) {
 // setState is called with m.mu held.
 func (m *machine) setState(state *fsm.Group) {
 	m.state = state
+	m.noteDecisions(nil, true)
 	m.trust.digests.Clear()
 	m.changes.atMs.Store(time.Now().UnixMilli())
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/apply/brokerdisk"
 	"lockstep/internal/replica/apply/loading"
@@ -63,6 +64,9 @@ type Config struct {
 	Away func(fsm.TP) bool
 	// Transactions says whether the broker passed the test of transactions (package examine). nil: transactions are turned off.
 	Transactions *watch.Value[broker.TransactionSupport]
+	// AwaitDecision returns nil if the broker has the decision of a commit marker that ends at an offset, or else what to wait for
+	// (decisions.Writer). Any goroutine may call it. nil: no marker waits.
+	AwaitDecision func(w partlog.Writer, tp fsm.TP, end int64) <-chan struct{}
 
 	Logger hclog.Logger
 }

@@ -70,14 +70,19 @@ func (m *markerAttempts) note(r *broker.Result) {
 	}
 }
 
-// sendMarker sends the first pending item. Nothing is in flight.
-func (p *pipe) sendMarker(conn *connection, it *backlog.Item) error {
+// sendMarker sends the first pending item, or returns what it waits for. Nothing is in flight.
+func (p *pipe) sendMarker(conn *connection, it *backlog.Item) (decision <-chan struct{}, err error) {
 	if it.Outcome == partlog.Undecided {
-		return repair.CauseDivergent.Errorf("the marker for offset %d was copied without its outcome", it.Base)
+		return nil, repair.CauseDivergent.Errorf("the marker for offset %d was copied without its outcome", it.Base)
+	}
+	if await := p.l.a.cfg.AwaitDecision; await != nil && it.Outcome == partlog.Commit {
+		if decision = await(it.Writer(), p.l.tp, it.End()); decision != nil {
+			return decision, nil
+		}
 	}
 	attempt, err := p.nextAttempt(it)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	m := &broker.Marker{Producer: it.Producer, Commit: it.Outcome == partlog.Commit}
 	m.ProducerEpoch, m.CoordinatorEpoch = it.Writer().MarkerEpochs(attempt)
@@ -85,7 +90,7 @@ func (p *pipe) sendMarker(conn *connection, it *backlog.Item) error {
 	p.markers.inFlight = true
 	p.submit(conn, broker.Append{Marker: m})
 	failpoint.Hit(failpoint.MarkerSent)
-	return nil
+	return nil, nil
 }
 
 // nextAttempt returns an attempt number that cannot be in flight. A number above 0 is persisted first.

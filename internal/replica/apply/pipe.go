@@ -43,8 +43,8 @@ type pipe struct {
 	noLateAppends     bool           // no batch sent earlier can still reach the broker; false at startup, as the previous process may have sent one
 }
 
-// send sends as many batches as may be in flight. If the broker must get the topic's settings first,
-// it returns a channel to wait on.
+// send sends as many batches as may be in flight. If the broker must get the topic's settings or a transaction's decision
+// first, it returns a channel to wait on.
 func (p *pipe) send(ctx context.Context, conn *connection) (settings <-chan struct{}, err error) {
 	l := p.l
 	now := time.Now()
@@ -79,7 +79,7 @@ func (p *pipe) send(ctx context.Context, conn *connection) (settings <-chan stru
 			}
 		}
 		if it.Kind == partlog.Marker {
-			return nil, p.sendMarker(conn, it)
+			return p.sendMarker(conn, it)
 		}
 		head, body := it.Wire(l.tp.Topic)
 		p.sentOld = !it.IsFenced(l.a.fencedSince(now))

@@ -39,6 +39,8 @@ type Content struct {
 	Transactions bool `json:"transactions,omitempty"`
 	// Open describes a transaction that has not ended, empty if there is none.
 	Open string `json:"open,omitempty"`
+	// OnlyCommitted says that an earlier cluster has committed all of the open transactions.
+	OnlyCommitted bool `json:"only_committed,omitempty"`
 	// IDTaken says that an earlier cluster wrote the topic under the same catalog topic id, so this cluster would reuse its
 	// producer id.
 	IDTaken bool `json:"id_taken,omitempty"`
