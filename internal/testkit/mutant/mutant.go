@@ -62,7 +62,7 @@ func OfSlips() []string {
 		"count-no-replicas", "rebuild-without-saving", "gap-is-deletion", "overlook-holes", "silent-peer-is-empty",
 		"fixed-timeouts", "reuse-producer-ids", "reuse-topic-ids", "constant-epochs", "forget-latest-term",
 		"truncate-certain", "read-without-waiting", "former-leader-serves-tail", "reuse-offsets",
-		"ids-without-clock", "gap-at-once", "reserved-out-of-range",
+		"ids-without-clock", "marker-before-decision", "gap-at-once", "reserved-out-of-range",
 	}
 }
 
