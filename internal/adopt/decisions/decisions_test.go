@@ -120,7 +120,8 @@ func TestMarkerWaitsForItsDecision(t *testing.T) {
 		if !r.passes(w, time.Minute) || !r.isStored(w) || len(r.writer.Findings()) != 0 {
 			r.t.Fatalf("the broker takes writes again: stored %v, findings %v", r.isStored(w), r.writer.Findings())
 		}
-		if w.Turn++; r.isStored(w) {
+		w.Turn++
+		if r.isStored(w) {
 			r.t.Fatal("the producer's next transaction counts as committed")
 		}
 	})
