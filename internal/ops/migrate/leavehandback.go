@@ -138,6 +138,9 @@ func (l *departure) handBack(ctx context.Context) error {
 			}
 		}
 		l.lowerOffsets(ctx, kept)
+		if err := l.sayReserved(ctx, kept); err != nil {
+			return err
+		}
 		syscall.Sync() // Kafka does not fsync, and no Raft log brings back what a power cut takes from now on
 		return standalone.Forget(ctx, b)
 	})
@@ -161,6 +164,21 @@ func (l *departure) lowerOffsets(ctx context.Context, kept standalone.State) {
 	if err != nil {
 		l.say("Take care: a committed offset may be beyond the end of its log: %v. Before producers start, look for a negative lag with kafka-consumer-groups.sh.", err)
 	}
+}
+
+// sayReserved names the topics whose gap was never written. The broker continues at their log ends.
+func (l *departure) sayReserved(ctx context.Context, kept standalone.State) error {
+	access, err := privateAccess(l.Config)
+	if err != nil {
+		return err
+	}
+	topics, err := standalone.WithReservedOffsets(ctx, access, kept)
+	if len(topics) > 0 {
+		l.say("Take care: the topics %q have partitions without a record since a recovery or a restore, and the broker will use the "+
+			"offsets of their lost records again. Before producers start, move each consumer that stores its own position back to "+
+			"the log end offset.", topics)
+	}
+	return err
 }
 
 func (l *departure) sayHandedBack(r standalone.Report) {
