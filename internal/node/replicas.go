@@ -47,6 +47,7 @@ func (n *Node) buildReplicas() (err error) {
 	r.topics = topics.New(topics.Config{Self: cfg.Node.ID, Broker: n.broker, AwaitDefaults: true, Notes: r.notes.OfReplicas,
 		Segments: n.replicas.segments, Logger: log})
 	n.applier = apply.New(n.applierConfig())
+	n.applier.AwaitDecision = n.departures.decisions.AwaitDecision
 	r.fetcher = repair.NewFetcher(n.applier.Context(), n.copyConfig(), log.Named("copy"))
 
 	local := &rebuild.Local{Broker: n.broker, Topics: r.topics, Notes: r.notes, Replicas: n.applier.Replicas(), Changes: n.applier.Changes(), Log: log}
@@ -70,7 +71,6 @@ func (n *Node) applierConfig() apply.Config {
 		AnotherDurable: func(group uint32, index uint64) bool { return n.parts.Monitor.AnotherDurable(group, index) },
 		LagsAsFollower: func(group uint32) bool { return n.parts.Monitor.LagsAsFollower(group) },
 		Awaited:        func(group uint32) bool { return n.raft.Group(group).Awaited() },
-		AwaitDecision:  n.departures.decisions.AwaitDecision,
 		Logger:         n.log}
 }
 

@@ -62,18 +62,10 @@ type Config struct {
 	SpoolLimit func(held int64) int64
 	// Away reports whether other nodes host a partition, and this one does not. Any goroutine may call it.
 	Away func(fsm.TP) bool
-
-	TransactionsConfig
-	Logger hclog.Logger
-}
-
-// TransactionsConfig says when the broker may get the batches and markers of transactions.
-type TransactionsConfig struct {
 	// Transactions says whether the broker passed the test of transactions (package examine). nil: transactions are turned off.
 	Transactions *watch.Value[broker.TransactionSupport]
-	// AwaitDecision returns nil if the broker has the decision of a commit marker that ends at an offset, or else what to wait for
-	// (decisions.Writer). Any goroutine may call it. nil: no marker waits.
-	AwaitDecision func(w partlog.Writer, tp fsm.TP, end int64) <-chan struct{}
+
+	Logger hclog.Logger
 }
 
 const (
@@ -91,6 +83,10 @@ const (
 // Applier writes the committed logs to the local broker. Its own methods say how far it has come. Promises, RefusedBatches,
 // LogStarts and Replicas have what only one other component needs.
 type Applier struct {
+	// AwaitDecision returns nil if the broker has the decision of a commit marker that ends at an offset, or else what to wait for
+	// (decisions.Writer). Set it before Open. Any goroutine may call it. nil: no marker waits.
+	AwaitDecision func(w partlog.Writer, tp fsm.TP, end int64) <-chan struct{}
+
 	cfg Config
 	log hclog.Logger
 

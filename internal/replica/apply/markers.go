@@ -75,7 +75,7 @@ func (p *pipe) sendMarker(conn *connection, it *backlog.Item) (decision <-chan s
 	if it.Outcome == partlog.Undecided {
 		return nil, repair.CauseDivergent.Errorf("the marker for offset %d was copied without its outcome", it.Base)
 	}
-	if await := p.l.a.cfg.AwaitDecision; await != nil && it.Outcome == partlog.Commit {
+	if await := p.l.a.AwaitDecision; await != nil && it.Outcome == partlog.Commit {
 		if decision = await(it.Writer(), p.l.tp, it.End()); decision != nil {
 			return decision, nil
 		}
