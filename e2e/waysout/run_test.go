@@ -34,11 +34,19 @@ var partitionCounts = map[string]int32{
 	"streams-in": 1, "streams-counts-changelog": 1, "goka-in": 1, "goka-table": 1, history: 1,
 }
 
+// timeline has the moments by which a run judges what the applications were told.
+type timeline struct {
+	began    time.Time
+	safeAt   time.Time // whatever was acknowledged earlier must survive
+	behindAt time.Time // the first machine has nothing that began later
+	lostAt   time.Time // whatever is acknowledged later must survive
+}
+
 // run is one way with all applications.
 type run struct {
 	way
+	timeline
 	t       *testing.T
-	began   time.Time
 	cluster *harness.Cluster // nil for the plain broker
 	broker  *harness.Broker  // the one that survives
 	addr    string           // of the first machine, for clients
@@ -49,14 +57,11 @@ type run struct {
 	offsets   []int64        // that the consumer has stored, by partition
 	workers   [][]*application
 
-	safeAt   time.Time // whatever was acknowledged earlier must survive
-	behindAt time.Time // the first machine has nothing that began later
-	lostAt   time.Time // whatever is acknowledged later must survive
-	said     string    // by the commands of the way out
+	said string // by the commands of the way out
 }
 
 func newRun(t *testing.T, w way, p programs) *run {
-	r := &run{way: w, t: t, began: time.Now()}
+	r := &run{way: w, t: t, timeline: timeline{began: time.Now()}}
 	dir := harness.RunDir(t)
 	r.broker = harness.MakeBroker(t, filepath.Join(dir, "kafka1"), 11)
 	if w.noZstd {
