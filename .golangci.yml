@@ -175,7 +175,7 @@ linters:
           list-mode: lax
           files: ["${base-path}/internal/replica/foreigntopics/**"]
           allow: [lockstep/internal/replica/foreigntopics, lockstep/internal/kafkaconfig, lockstep/internal/testkit/samples, lockstep/internal/broker, lockstep/fsm, lockstep/kafkawire,
-            lockstep/internal/sys/progress]
+            lockstep/internal/sys/progress, lockstep/internal/replica/offsetgap]
           deny:
             - {pkg: lockstep/, desc: "foreigntopics reads the broker, and asks the applier through an interface of its own"}
         partlog:

@@ -38,9 +38,13 @@ func reserveOffsets(c *foreigntopics.Content, noted standalone.Topic, broker sta
 		}
 	}
 
+	rate := noted.Rate
+	if !broker.HasRates {
+		rate = max(rate, c.Rate)
+	}
 	var margin int64
 	if !complete {
-		margin = offsetgap.Bound(noted.Rate, lost)
+		margin = offsetgap.Bound(rate, lost)
 	}
 	for n := range c.Partitions {
 		p := &c.Partitions[n]

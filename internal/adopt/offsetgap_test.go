@@ -23,12 +23,16 @@ func TestFirstNewOffsetOnAnEarlierClustersBroker(t *testing.T) {
 		noted     *standalone.Topic
 		committed int64
 		otherEnd  int64
+		scanned   float64
 		skip      *int64
 		want      int64
 	}{
 		{name: "the only broker", cluster: standalone.Cluster{Members: alone}, noted: &standalone.Topic{}, want: 100},
 		{name: "its reservation", cluster: standalone.Cluster{Members: alone}, noted: &standalone.Topic{Reserved: []int64{5000}}, committed: 150, want: 5000},
-		{name: "it was incomplete", cluster: standalone.Cluster{Members: alone, Incomplete: "is copying"}, noted: &standalone.Topic{}, want: 100 + idleHour},
+		{name: "it was incomplete", cluster: standalone.Cluster{Members: alone, Incomplete: "is copying"}, noted: &standalone.Topic{},
+			want: 100 + offsetgap.Bound(0, time.Hour+offsetgap.UnknownLoss)},
+		{name: "1.5.0 noted no rate", cluster: standalone.Cluster{Members: two}, noted: &standalone.Topic{}, scanned: 1000,
+			want: 100 + offsetgap.Bound(1000, time.Hour)},
 		{name: "a group has read more", cluster: standalone.Cluster{Members: alone}, noted: &standalone.Topic{}, committed: 150, want: 150 + idleHour},
 		{name: "one of two", cluster: standalone.Cluster{Members: two}, noted: &standalone.Topic{Rate: 1024, Reserved: []int64{5000}},
 			want: 5000 + offsetgap.Bound(1024, time.Hour)},
@@ -47,7 +51,7 @@ func TestFirstNewOffsetOnAnEarlierClustersBroker(t *testing.T) {
 
 			p := &adoptPlan{request: AdoptRequest{SkipOffsets: c.skip},
 				copies: map[int32]foreigntopics.ForeignTopic{2: {Partitions: []foreigntopics.ForeignPartition{{End: c.otherEnd}}}},
-				scan: &foreigntopics.Content{KnownAs: fsm.KnownAs{ID: id}, Partitions: []fsm.AdoptedPartition{{End: 100}},
+				scan: &foreigntopics.Content{KnownAs: fsm.KnownAs{ID: id}, Rate: c.scanned, Partitions: []fsm.AdoptedPartition{{End: 100}},
 					Offsets: []fsm.AdoptedOffset{{Offset: c.committed}}}}
 			continueEarlier(state, nil, "orders", p.scan)
 			p.settleGaps()

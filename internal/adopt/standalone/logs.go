@@ -29,6 +29,8 @@ type Completeness struct {
 	Certain bool `json:"certain,omitempty"`
 	// At is the last time at which the broker is known to have lacked nothing.
 	At time.Time `json:"at,omitzero"`
+	// HasRates says that Topic.Rate was measured. Release 1.5.0 noted no rates.
+	HasRates bool `json:"has_rates,omitempty"`
 }
 
 // CompletenessOf returns what the cluster that had the topic knew about the broker.
@@ -36,9 +38,13 @@ func (s State) CompletenessOf(t Topic) Completeness {
 	if t.Earlier != nil {
 		return *t.Earlier
 	}
-	c := Completeness{Certain: s.brokers() == 1 && s.Incomplete == "", At: s.Complete}
-	if c.At.IsZero() {
+	c := Completeness{Certain: s.brokers() == 1 && s.Incomplete == "", At: s.Complete, HasRates: !s.Complete.IsZero()}
+	switch {
+	case !s.Complete.IsZero(), s.Written.IsZero():
+	case s.Incomplete == "":
 		c.At = s.Written
+	default: // the node went on writing its state while the broker was behind
+		c.At = s.Written.Add(-offsetgap.UnknownLoss)
 	}
 	return c
 }
@@ -122,7 +128,7 @@ func (l *logNotes) read(node Node) map[fsm.TP]int64 {
 	l.rates = make(map[uint64]float64)
 	l.ratesAt = time.Now()
 	for tp, samples := range growth {
-		if rate := offsetgap.PeakRate(samples, completeEvery); rate > offsetgap.SlowRate {
+		if rate := offsetgap.PeakRate(samples); rate > offsetgap.SlowRate {
 			l.rates[tp.Topic] = max(l.rates[tp.Topic], math.Exp2(math.Ceil(math.Log2(rate))))
 		}
 	}

@@ -60,6 +60,9 @@ type Content struct {
 	// Batches counts their batches, and Fillers the offsets without a record. They are not sent either.
 	Batches int64 `json:"-"`
 	Fillers int64 `json:"-"`
+	// Rate is the average of the busiest partition in offsets per second, by the timestamps that this scan has read. It is not
+	// sent either.
+	Rate float64 `json:"-"`
 
 	sameID bool // an earlier cluster has written under this topic id, so IDTaken may become true as the logs grow
 }
@@ -167,6 +170,7 @@ func (s *Scanner) readTopic(ctx context.Context, info broker.TopicInfo, topic ui
 		out.Bytes += r.unexpired(r.total)
 		out.Batches += r.unexpired(r.batches)
 		out.Fillers += r.p.End - r.unexpired(r.records)
+		out.Rate = max(out.Rate, r.traffic.rate())
 		out.LogAppendTime = out.LogAppendTime || r.logAppendTime
 		out.sameID = out.sameID || r.sameID
 		out.Transactions = out.Transactions || r.transactions
@@ -222,7 +226,8 @@ type partitionScan struct {
 	problem          string
 	cause            Cause // of problem
 
-	trail trail
+	trail   trail
+	traffic traffic
 
 	transactions, idTaken, sameID bool // as in Content
 }
@@ -259,6 +264,7 @@ func (s *partitionScan) take(raw []byte) string {
 	s.batches++
 	s.records += min(int64(b.Count()), partlog.LastOffset(b)+1-s.p.Start)
 	s.senders.note(b)
+	s.traffic.note(b)
 	s.noteKind(b)
 	b, _, _ = kafkawire.ParseBatch(partlog.AsCommitted(s.topic, s.p.End, raw)) // it was parsed above
 	if b.TimestampTypeAppend() && !partlog.OfTransaction(b) {                  // a copy re-batches transactional records

@@ -148,6 +148,7 @@ func (b *memoryBroker) compare(got, want *Content) {
 		}
 		want.LastProducer = max(want.LastProducer, got.LastProducer)
 	}
+	got.Rate = want.Rate // it describes only what was read
 	if !reflect.DeepEqual(got, want) {
 		b.t.Errorf("a continued scan finds\n%+v\nand a whole one\n%+v", got, want)
 	}

@@ -26,6 +26,10 @@ const (
 	// minGrowth is how many offsets each lost second adds at least. It costs a broker about a second for each lost day.
 	minGrowth = 50
 
+	// RatePeriod is the time over which a peak rate is measured. It must not depend on the lost time, or the estimate would not grow
+	// with that. With this length, even the shortest gap has room for the busiest period once more.
+	RatePeriod = rateMargin * timeMargin
+
 	// SlowRate is the rate, in offsets per second, up to which a partition gets the same gap as an idle one.
 	SlowRate = float64(minGrowth) / rateMargin
 )

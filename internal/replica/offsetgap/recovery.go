@@ -27,7 +27,7 @@ func (r Recovery) Gaps() map[fsm.TP]int64 {
 	topicRates := make(map[uint64]float64)
 	topicSizes := make(map[uint64]float64)
 	for i, p := range r.Partitions {
-		rates[i] = PeakRate(p.Growth, r.lostTime(p)+timeMargin)
+		rates[i] = PeakRate(p.Growth)
 		topicRates[p.TP.Topic] += rates[i]
 		topicSizes[p.TP.Topic]++
 	}
@@ -75,14 +75,14 @@ func (r Recovery) knownLoss(p fsm.SurvivingPartition) int64 {
 	return min(Reached(max(known, p.End), p.Committed)-p.End, fsm.MaxReservedOffsets)
 }
 
-// PeakRate returns the most offsets per second that a log has gained in a period of the given length. If the samples cover less
-// time, it is their average.
-func PeakRate(growth []fsm.Growth, period time.Duration) (peak float64) {
+// PeakRate returns the most offsets per second that a log has gained in a RatePeriod. If the samples cover less time, it is their
+// average.
+func PeakRate(growth []fsm.Growth) (peak float64) {
 	if len(growth) == 0 {
 		return 0
 	}
 	coveredMs := growth[len(growth)-1].ClockMs - growth[0].ClockMs
-	shortestMs := max(min(period.Milliseconds(), coveredMs), time.Second.Milliseconds())
+	shortestMs := max(min(RatePeriod.Milliseconds(), coveredMs), time.Second.Milliseconds())
 
 	for i, from := range growth {
 		for _, to := range growth[i+1:] {

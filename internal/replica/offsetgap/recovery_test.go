@@ -31,7 +31,7 @@ func TestGapCoversTheLostOffsets(t *testing.T) {
 		}, 1_000_000 + 4*100*86400},
 		{"a burst an hour ago", func(p *fsm.SurvivingPartition, _ *Recovery) {
 			p.Growth = []fsm.Growth{{Offsets: -3_000_000}, {ClockMs: 5000}, {ClockMs: 3600_000}}
-		}, 12_000_000},
+		}, 3_000_000},
 		{"a committed offset beyond the end", func(p *fsm.SurvivingPartition, _ *Recovery) { p.Committed = 7_005_000 }, 8_000_000},
 		{"a committed offset that no log has", func(p *fsm.SurvivingPartition, _ *Recovery) { p.Committed = math.MaxInt64 }, 1_000_000},
 		{"an end in the backup", func(p *fsm.SurvivingPartition, r *Recovery) { r.BackupEnds = map[fsm.TP]int64{p.TP: 9_005_000} }, 10_000_000},
@@ -71,6 +71,21 @@ func TestSecondRecoveryEndsAboveTheFirst(t *testing.T) {
 				t.Errorf("%d a second until %v ago: the second gap has %d offsets, and the first cluster has used %d", perSecond, ago, again, used)
 			}
 		}
+	}
+}
+
+func TestGapAfterABurstGrowsWithTheLostTime(t *testing.T) {
+	const burst = 10_000_000
+	p := steady(0, 0, 0)
+	p.Growth = []fsm.Growth{{Offsets: -burst}, {ClockMs: 60_000}, {ClockMs: 5 * 3600_000}}
+
+	used := int64(0)
+	for lost := time.Duration(0); lost < time.Hour; lost += 5 * time.Minute {
+		gap := Recovery{Until: now.Add(lost), Partitions: []fsm.SurvivingPartition{p}}.Gaps()[p.TP]
+		if gap < used+burst {
+			t.Fatalf("after %v the gap has %d offsets, but an earlier recovery and one more burst have used %d", lost, gap, used+burst)
+		}
+		used = gap
 	}
 }
 
