@@ -259,3 +259,17 @@ func (m *model) checkGap(a *archive.Archive, p format.Name, at audit) {
 		}
 	}
 }
+
+func TestGapMustFitOnTheDisks(t *testing.T) {
+	s := newEndsStore(t)
+	s.busy()
+	for free, fits := range map[int64]bool{1 << 20: false, 1 << 40: true} {
+		plan, _, err := restore.MakePlan(t.Context(), s.archive, restore.Request{}, restore.Target{Now: second(86_400), FreeSpace: free})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := plan.Refusal(); (err == nil) != fits || !fits && !strings.Contains(err.Error(), "--lost-at") {
+			t.Errorf("with %d bytes free, a gap of %d offsets gets %v", free, plan.OffsetGap.Offsets(), err)
+		}
+	}
+}

@@ -34,6 +34,9 @@ func (p *Plan) Refusal() error {
 		return errors.New(p.Exposure)
 	case !p.TooLarge:
 		return nil
+	case p.OffsetGap.Estimated > 0 && p.Space-p.OffsetGap.Estimated/fillerOffsetsPerByte <= p.FreeSpace:
+		return fmt.Errorf("%w; the estimated gap takes %s, and is smaller if --lost-at says when the old cluster stopped", ErrTooLarge,
+			progress.Bytes(p.OffsetGap.Estimated/fillerOffsetsPerByte))
 	case p.Space-p.CompactableBytes <= p.FreeSpace:
 		return fmt.Errorf("%w; compacted topics take %s with their superseded records, which --compact leaves out", ErrTooLarge, progress.Bytes(p.CompactableBytes))
 	}
@@ -158,7 +161,8 @@ func (p *Plan) estimateCost(s *format.State, target Target) {
 			progress.Bytes(padding.Fillers/fillerOffsetsPerByte)))
 	}
 
-	p.Space = spaceOf(p.Topics, segmentsEverywhere)
+	// The gaps are written only with the first new records, but must not fill the disks then.
+	p.Space = spaceOf(p.Topics, segmentsEverywhere) + p.OffsetGap.Offsets()/fillerOffsetsPerByte
 	if why := (FreeSpace{target.FullestNode, target.FreeSpace}).shortage(p.Space); why != "" {
 		p.TooLarge, p.Warnings = true, append(p.Warnings, why)
 	}
