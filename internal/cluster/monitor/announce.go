@@ -92,7 +92,7 @@ func (m *Monitor) ownGroupReport(g *raftnode.Group) GroupReport {
 	// Not the checkpoint's index: a leader's snapshot moves that beyond what the broker has.
 	rep.BrokerIndex, rep.DurableIndex = st.BrokerApplied, st.DurableIndex
 	rep.LagReport = LagReport{LagBytes: g.LogBytes(rep.BrokerIndex, rep.AppliedIndex), LagSeconds: m.lagSeconds(g.ID, rep.BrokerIndex, rep.AppliedIndex),
-		QueuedBytes: st.QueuedBytes, QueuedBatches: st.QueuedBatches}
+		QueuedBytes: st.QueuedBytes, QueuedBatches: st.QueuedBatches, GapOffsets: st.GapOffsets}
 	rep.addOffline(st.Offline, m.cfg.Broker())
 	rep.WrittenOff = m.countWrittenOff(g, st.Offline)
 	l := g.Leading.Get()

@@ -103,6 +103,8 @@ type LagReport struct {
 	QueuedBytes int64 `json:"queued_bytes"`
 	// QueuedBatches is the number of batches that wait in memory for the broker.
 	QueuedBatches int64 `json:"queued_batches"`
+	// GapOffsets is the number of offsets that the broker has yet to write of the gaps that a recovery or a restore has left.
+	GapOffsets int64 `json:"gap_offsets,omitempty"`
 	// CatchUpSeconds is the time until the broker has caught up with the leader. It is present only while the lag shrinks.
 	CatchUpSeconds float64 `json:"catch_up_seconds_left,omitempty"`
 }

@@ -84,7 +84,8 @@ func (s *Cluster) addCauses() {
 		s.addNodeCause(&s.Nodes[i])
 	}
 	if s.hasNoCompleteReplica() {
-		s.addCause(finding.New(finding.NoCompleteReplica, "no running broker is known to have all of %s", s.withoutCompleteReplica()), isSymptom)
+		s.addCause(finding.New(finding.NoCompleteReplica, "no running broker is known to have all of %s%s", s.withoutCompleteReplica(), s.gapsInProgress()),
+			isSymptom)
 	}
 
 	// If the cluster has one broker and a witness, addSafety reports the single broker.

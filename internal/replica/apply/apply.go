@@ -312,6 +312,7 @@ type GroupStatus struct {
 	Offline         []PartitionStatus // the partitions that are not ready
 	QueuedBytes     int64             // in memory on the way to the broker
 	QueuedBatches   int64
+	GapOffsets      int64  // what the broker has yet to get of the gaps that it is writing
 	CheckpointIndex uint64 // after a restart, the feeder reads the log from the next entry on
 	DurableIndex    uint64 // the broker has every entry up to it on disk; 0 while a partition is quarantined
 	Spool           *SpoolStatus

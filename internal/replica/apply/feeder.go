@@ -355,6 +355,7 @@ func (f *feeder) status() GroupStatus {
 		}
 		if oldest > 0 {
 			s.addBacklog(l.lane, oldest)
+			s.addGap(l.lane, f.machine.Partitions[l.tp])
 		}
 		if offline != nil {
 			s.Offline = append(s.Offline, *offline)

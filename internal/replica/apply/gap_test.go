@@ -29,6 +29,10 @@ func TestNoVoteToTruncateAGap(t *testing.T) {
 		t.Fatalf("the vote is %q for %+v", vote, r)
 	}
 
+	if left := w.applier.Status(w.groups[tpA]).GapOffsets; left != 1000 {
+		t.Errorf("status says that %d offsets of the gap are left", left)
+	}
+
 	refusing.Remove()
 	watch.Signal(w.applier.lane(tpA).requests.retryNow)
 	w.settled()

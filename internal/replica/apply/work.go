@@ -43,3 +43,13 @@ func (s *GroupStatus) addBacklog(l *lane, oldest uint64) {
 	}
 	s.Backlogs[l.tp] = Backlog{oldest, history.work}
 }
+
+// addGap counts the rest of a partition's gap, if the broker's log ends in it. p may be nil.
+func (s *GroupStatus) addGap(l *lane, p *fsm.Partition) {
+	if p == nil || p.GapLength == 0 {
+		return
+	}
+	if left := p.ReservedEnd - l.view().progress.acked; left > 0 && left <= p.GapLength {
+		s.GapOffsets += left
+	}
+}
