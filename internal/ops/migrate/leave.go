@@ -13,6 +13,8 @@ import (
 	"lockstep/internal/admin"
 	"lockstep/internal/adopt"
 	"lockstep/internal/adopt/leaving"
+	"lockstep/internal/adopt/standalone"
+	"lockstep/internal/broker"
 	"lockstep/internal/ops/doctor"
 	"lockstep/internal/ops/setup"
 )
@@ -208,7 +210,7 @@ func (l *departure) isFounder() bool {
 // decide returns nil when this machine's node has left. Otherwise it tries to let the cluster serve again.
 func (l *departure) decide(ctx context.Context, stage leaving.Stage) error {
 	err := l.checkCluster(ctx, l.patience(stage), false)
-	if err == nil && !l.confirm() {
+	if err == nil && !l.confirm(ctx) {
 		err = errDeclined
 	}
 	if err == nil && stage == leaving.Open {
@@ -248,9 +250,13 @@ func (l *departure) patience(stage leaving.Stage) time.Duration {
 	return nodesWithin
 }
 
-func (l *departure) confirm() bool {
+func (l *departure) confirm(ctx context.Context) bool {
 	l.say("The cluster ends for good, and only the broker of node %d is kept. Open transactions are aborted.", l.self())
 	l.sayStreamsAdvice(l.streams)
+	_ = l.withBroker(func(b *broker.Admin) error { // handBack says it again, and reports any error
+		kept, err := standalone.Read(ctx, b)
+		return errors.Join(err, l.sayReserved(ctx, kept))
+	})
 	l.sayChanges()
 	if l.DisconnectClients {
 		l.say("Clients that still run are disconnected. They may skip records, repeat them or stall, and a restart does not undo that.")

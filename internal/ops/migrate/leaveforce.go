@@ -31,6 +31,9 @@ func (l *departure) decideAlone(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("nothing is changed: %w", err)
 	}
+	if err := l.sayReserved(ctx, kept); err != nil {
+		return fmt.Errorf("nothing is changed: %w", err)
+	}
 	l.sayWhatIsMissing(kept, partial, reports)
 	if !l.Confirm("Leave Lockstep now?") {
 		return errDeclined
