@@ -87,7 +87,7 @@ func (r *run) consumeLostRecords() {
 
 // finishEvents starts the consumer when there are new records for it to skip, and lets it read to the end.
 func (r *run) finishEvents() {
-	r.awaitAcknowledgements(r.lostAt)
+	r.awaitAcknowledgements(r.times.lostAt)
 	r.stop(r.producers...)
 	r.startConsumer()
 
@@ -132,7 +132,7 @@ func (r *run) checkAcknowledgements(stored map[string]record) {
 	}
 	lastSurvivor := make(map[int32]int64)
 	for _, e := range acks {
-		if rec := e.record(); e.at.Before(r.lostAt) && stored[rec.value] == rec {
+		if rec := e.record(); e.at.Before(r.times.lostAt) && stored[rec.value] == rec {
 			lastSurvivor[rec.partition] = max(lastSurvivor[rec.partition], rec.offset)
 		}
 	}
@@ -141,9 +141,9 @@ func (r *run) checkAcknowledgements(stored map[string]record) {
 	for _, e := range acks {
 		switch rec := e.record(); {
 		case stored[rec.value] == rec:
-		case !e.at.Before(r.lostAt):
+		case !e.at.Before(r.times.lostAt):
 			lostNew = append(lostNew, rec)
-		case r.records == noRecords || e.at.Before(r.safeAt) || rec.offset < lastSurvivor[rec.partition]:
+		case r.records == noRecords || e.at.Before(r.times.safeAt) || rec.offset < lastSurvivor[rec.partition]:
 			lostOld = append(lostOld, rec)
 		default:
 			tolerated = append(tolerated, rec)

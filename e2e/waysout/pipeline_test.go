@@ -113,7 +113,7 @@ func hasDuplicates(sorted []int32) bool {
 // mayBeBroken reports whether the manual allows what has become of a transaction from before the disaster.
 func (r *run) mayBeBroken(w int, order int64, partitions []int32, hasOffset bool) bool {
 	a := r.workers[0][w]
-	wasUnderWay := order >= committedBefore(a, r.safeAt) && order <= committedBefore(a, r.behindAt)
+	wasUnderWay := order >= committedBefore(a, r.times.safeAt) && order <= committedBefore(a, r.times.behindAt)
 	if !wasUnderWay || hasDuplicates(partitions) {
 		return false
 	}
@@ -130,7 +130,7 @@ func (r *run) checkResumption(before *application, resumed int64) {
 	acknowledged := int64(len(before.events("committed")))
 	least := acknowledged
 	if r.transactions != noTransactions {
-		least = committedBefore(before, r.safeAt)
+		least = committedBefore(before, r.times.safeAt)
 	}
 	r.t.Logf("%s had %d commits acknowledged, and its successor resumed at %d", before.name, acknowledged, resumed)
 	if resumed < least || resumed > acknowledged+1 {

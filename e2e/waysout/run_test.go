@@ -45,7 +45,7 @@ type timeline struct {
 // run is one way with all applications.
 type run struct {
 	way
-	timeline
+	times   timeline
 	t       *testing.T
 	cluster *harness.Cluster // nil for the plain broker
 	broker  *harness.Broker  // the one that survives
@@ -61,7 +61,7 @@ type run struct {
 }
 
 func newRun(t *testing.T, w way, p programs) *run {
-	r := &run{way: w, t: t, timeline: timeline{began: time.Now()}}
+	r := &run{way: w, t: t, times: timeline{began: time.Now()}}
 	dir := harness.RunDir(t)
 	r.broker = harness.MakeBroker(t, filepath.Join(dir, "kafka1"), 11)
 	if w.noZstd {
@@ -127,7 +127,7 @@ func (r *run) createTopics() {
 
 func (r *run) step(what string) {
 	r.t.Helper()
-	r.t.Logf("%3.0f s: %s", time.Since(r.began).Seconds(), what)
+	r.t.Logf("%3.0f s: %s", time.Since(r.times.began).Seconds(), what)
 }
 
 // patiently returns a context for one wait.

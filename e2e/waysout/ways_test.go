@@ -37,7 +37,7 @@ func (r *run) restoreTopics() {
 	for _, topic := range topics {
 		check(r.t, harness.DeleteTopic(r.t.Context(), r.addr, topic))
 	}
-	r.lostAt = time.Now()
+	r.times.lostAt = time.Now()
 
 	for _, topic := range topics {
 		r.said += r.node().Must(r.t, "restore", "--topic", topic, "--yes")
@@ -94,7 +94,7 @@ func (r *run) forceLeave() {
 // recoverAndLeave leaves when some partitions have records after their gap, and the others have none.
 func (r *run) recoverAndLeave() {
 	r.recoverSurvivor()
-	r.awaitAcknowledgements(r.lostAt)
+	r.awaitAcknowledgements(r.times.lostAt)
 	r.leaveWith("--disconnect-clients")
 }
 
@@ -126,14 +126,14 @@ func (r *run) leaveWith(flag string) {
 // loseNodes kills the first node under load, and leaves its broker running. Any other machines go on without it, and are then lost.
 func (r *run) loseNodes() {
 	// A worker's next transaction commits only after the markers of the one before.
-	r.safeAt = time.Now()
+	r.times.safeAt = time.Now()
 	r.awaitCommits(2)
 	for topic := range partitionCounts {
 		r.cluster.WaitBrokersHold([]*harness.Node{r.node()}, topic, r.logEnds(topic))
 	}
 
 	check(r.t, r.node().Proc.Kill9())
-	r.behindAt = time.Now()
+	r.times.behindAt = time.Now()
 	if r.machines > 1 {
 		r.consumeLostRecords()
 	}
@@ -145,7 +145,7 @@ func (r *run) loseNodes() {
 
 // takeLastPoint takes a restore point under load, and lets the applications go on beyond it.
 func (r *run) takeLastPoint() {
-	r.safeAt = time.Now()
+	r.times.safeAt = time.Now()
 	r.node().Must(r.t, "backup", "now")
 	r.consumeLostRecords()
 }
@@ -158,7 +158,7 @@ func (r *run) stopReaders() {
 // endDisaster leaves only the producers running.
 func (r *run) endDisaster() {
 	r.stopReaders()
-	r.lostAt = time.Now()
+	r.times.lostAt = time.Now()
 	r.step("the disaster is over")
 }
 
