@@ -77,6 +77,7 @@ func (p *pipe) sendMarker(conn *connection, it *backlog.Item) (decision <-chan s
 	}
 	if await := p.l.a.AwaitDecision; await != nil && it.Outcome == partlog.Commit {
 		if decision = await(it.Writer(), p.l.tp, it.End()); decision != nil {
+			p.askForLaterDecisions()
 			return decision, nil
 		}
 	}
@@ -91,6 +92,16 @@ func (p *pipe) sendMarker(conn *connection, it *backlog.Item) (decision <-chan s
 	p.submit(conn, broker.Append{Marker: m})
 	failpoint.Hit(failpoint.MarkerSent)
 	return nil, nil
+}
+
+// askForLaterDecisions lets the queued markers of a copy share one quorum read and one write. The catalog has long forgotten their
+// transactions, so each would otherwise need its own.
+func (p *pipe) askForLaterDecisions() {
+	for i := range p.pending {
+		if it := &p.pending[i]; it.Copied && it.Outcome == partlog.Commit {
+			p.l.a.AwaitDecision(it.Writer(), p.l.tp, it.End())
+		}
+	}
 }
 
 // nextAttempt returns an attempt number that cannot be in flight. A number above 0 is persisted first.
