@@ -111,7 +111,7 @@ func (r *run) checkEvents() {
 	stored := make(map[string]record)
 	var repeated []record
 	for _, rec := range log {
-		if _, ok := stored[rec.value]; ok {
+		if first, ok := stored[rec.value]; ok && !r.wasInFlight(first, rec) {
 			repeated = append(repeated, rec)
 		}
 		stored[rec.value] = rec
@@ -123,6 +123,21 @@ func (r *run) checkEvents() {
 
 	r.checkAcknowledgements(stored)
 	r.checkConsumer(log, stored)
+}
+
+// wasInFlight reports whether a repeated record is the one case that the manual allows: the broker had it when it lost its cluster,
+// the producer never got that response, and its retry came afterwards.
+func (r *run) wasInFlight(first, retry record) bool {
+	if r.keptEnds == nil || first.offset >= r.keptEnds[first.partition] || retry.offset < r.keptEnds[retry.partition] {
+		return false
+	}
+	for _, a := range r.producers {
+		if slices.ContainsFunc(a.events("acknowledged"), func(e event) bool { return e.record() == first }) {
+			return false
+		}
+	}
+	r.t.Logf("%q had no response when the cluster ended, and its retry is stored too", first.value)
+	return true
 }
 
 func (r *run) checkAcknowledgements(stored map[string]record) {

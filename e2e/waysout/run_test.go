@@ -58,6 +58,9 @@ type run struct {
 	workers   [][]*application
 
 	said string // by the commands of the way out
+	// keptEnds are the log end offsets of the events when the broker lost its cluster, or nil. Only the cluster knew which producer
+	// has sent each record below them.
+	keptEnds []int64
 }
 
 func newRun(t *testing.T, w way, p programs) *run {

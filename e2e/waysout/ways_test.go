@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"lockstep/e2e/harness"
@@ -62,6 +63,7 @@ func (r *run) restoreSite() {
 func (r *run) beginNewCluster() {
 	r.awaitGokaOffset()
 	r.loseNodes()
+	r.noteKeptEnds()
 
 	n := r.node()
 	check(r.t, os.Rename(n.DataDir(), n.DataDir()+"-aside"))
@@ -96,6 +98,9 @@ func (r *run) recoverAndLeave() {
 	r.recoverSurvivor()
 	r.awaitAcknowledgements(r.times.lostAt)
 	r.leaveWith("--disconnect-clients")
+	if !strings.Contains(r.said, "without a record since a recovery") {
+		r.t.Error("lockstep leave has not named the topics whose offsets were only reserved")
+	}
 }
 
 // leaveWith gives the broker the node's port, so that the running producers find it.
@@ -108,11 +113,10 @@ func (r *run) leaveWith(flag string) {
 		}
 		return nil
 	})
+	r.noteKeptEnds()
 	if r.reusesOffsets {
 		for p, offset := range r.offsets {
-			end, err := harness.EndOffset(r.patiently(), r.broker.Addr(), events, int32(p))
-			check(r.t, err)
-			r.offsets[p] = min(offset, end)
+			r.offsets[p] = min(offset, r.keptEnds[p])
 		}
 	}
 
@@ -121,6 +125,15 @@ func (r *run) leaveWith(flag string) {
 	r.broker.Port = n.KafkaPort
 	check(r.t, r.broker.WriteProperties())
 	r.broker.Restart(r.t)
+}
+
+func (r *run) noteKeptEnds() {
+	r.keptEnds = make([]int64, partitionCounts[events])
+	for p := range r.keptEnds {
+		end, err := harness.EndOffset(r.patiently(), r.broker.Addr(), events, int32(p))
+		check(r.t, err)
+		r.keptEnds[p] = end
+	}
 }
 
 // loseNodes kills the first node under load, and leaves its broker running. Any other machines go on without it, and are then lost.
