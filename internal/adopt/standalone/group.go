@@ -55,6 +55,7 @@ type digests struct{ partitions, offsets uint64 }
 type group struct {
 	name      string // on the broker
 	copy      *groupCopy
+	inCatalog bool
 	isShare   bool
 	isStreams bool
 	// committed is what the cluster has, and finished counts the records above those offsets that a share group has finished.
@@ -86,6 +87,7 @@ func readGroup(c *fsm.Catalog, name string, onBroker *groupCopy) *group {
 		if from == nil {
 			continue
 		}
+		g.inCatalog = true
 		offsets = newest(offsets, from.Offsets)
 		g.isStreams = from.UpdateType() == consumers.StreamsGroupUpdate
 		if g.isShare = from.Shared != nil; g.isShare {

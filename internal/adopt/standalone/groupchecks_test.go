@@ -252,3 +252,25 @@ func TestAStoredNameThatIsNotUTF8IsWrittenAsKafkaReadsIt(t *testing.T) {
 		r.expectSoon("b\ufffdro t/0=50", "b\ufffdro t/1=11", "caf\ufffd t/0=51")
 	})
 }
+
+func TestGroupWithoutOffsetsIsNotReadInEveryTurn(t *testing.T) {
+	inRig(t, func(r *rig) {
+		var reads atomic.Int32
+		intercept(r, kmsg.OffsetFetch, func(*kmsg.OffsetFetchRequest, *kmsg.OffsetFetchResponse) bool {
+			reads.Add(1)
+			return false
+		})
+		r.serve(1, r.createTopic("t"), nil)
+		r.change(func(c *fsm.Catalog) { c.Consumers.Groups["idle"] = new(consumers.Group) })
+		r.pass(2 * period)
+
+		before := reads.Load()
+		for range 5 {
+			r.change(func(*fsm.Catalog) {}) // any entry gives the groups their turn
+			r.pass(period)
+		}
+		if again := reads.Load() - before; again > 0 {
+			r.t.Errorf("the group was read %d more times", again)
+		}
+	})
+}

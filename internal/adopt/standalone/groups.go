@@ -272,7 +272,7 @@ func (c *groupsCopy) note(g *group) {
 	} else if next := g.copy.checked.Add(checkEvery); next.Before(s.settledUntil) {
 		s.settledUntil = next
 	}
-	if len(g.committed) == 0 && g.copy.isEmpty() {
+	if !g.inCatalog && g.copy.isEmpty() {
 		delete(s.groups, g.name)
 	}
 }
