@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/kafkaconfig"
+	"lockstep/internal/sys/stall"
 	"lockstep/kafkawire"
 )
 
@@ -46,6 +47,7 @@ func LastValues(ctx context.Context, b LogReader, topic string) (map[string][]by
 		if err != nil {
 			return err
 		}
+		stall.Progress(ctx) // the log is long if the broker's cleaner has stopped
 		return kafkawire.VisitRecords(batch, maxTableBatch, func(r kafkawire.Record) bool {
 			if r.Value == nil {
 				delete(values, string(r.Key))

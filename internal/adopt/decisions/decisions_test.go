@@ -176,10 +176,8 @@ func TestLackingPartitions(t *testing.T) {
 		{"t", 3}: {ID: w.Producer, Epoch: 15, OpenFrom: -1}, // has only the previous transaction
 	}
 
-	for hadOneNode, want := range map[bool][]string{false: {"t/2", "t/3", "t/4"}, true: {"t/3", "t/4"}} {
-		if got := sortedOnce(p.lacking(seen, hadOneNode), nil); !slices.Equal(got, want) {
-			t.Errorf("with one node: %v; got %v, want %v", hadOneNode, got, want)
-		}
+	if got, want := sortedOnce(p.lacking(seen), nil), []string{"t/2", "t/3", "t/4"}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
 
@@ -204,7 +202,7 @@ func FuzzDecode(f *testing.F) {
 		}
 		for _, p := range table.producers {
 			new(producer).merge(p)
-			p.lacking(nil, false)
+			p.lacking(nil)
 		}
 		table.OffsetsIn(broker.TopicInfo{Name: "t", Partitions: 1})
 	})

@@ -8,9 +8,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
+	"lockstep/internal/sys/stall"
 )
 
 // These methods are for a broker whose cluster has ended. Each may be interrupted and repeated.
@@ -69,11 +71,26 @@ func (o *offset) isIn(info broker.TopicInfo, partition int32) bool {
 	return partition < info.Partitions && (len(o.UUID) == 0 || bytes.Equal(o.UUID, info.UUID[:]))
 }
 
-// CommitOffsets gives the stored offsets to the broker's coordinator. They may be beyond the end of a log.
-func (t Table) CommitOffsets(ctx context.Context, b *broker.Admin) error {
+const (
+	// coordinatorWithin is how long a broker may take to load a group's coordinator.
+	coordinatorWithin = time.Minute
+	// afterTimeoutWithin replaces it once that time has passed, so that the wait does not grow with the number of groups.
+	afterTimeoutWithin = 2 * time.Second
+)
+
+// RefusedOffsets are offsets of committed transactions that the broker's coordinator has not taken.
+type RefusedOffsets struct {
+	Group   string
+	Offsets []broker.TopicOffset
+	Err     error
+}
+
+// CommitOffsets gives the stored offsets to the broker's coordinator. They may be beyond the end of a log. One group must not keep
+// the broker from serving, so it tries them all, and returns those that have failed.
+func (t Table) CommitOffsets(ctx context.Context, b *broker.Admin) (refused []RefusedOffsets, err error) {
 	topics, err := topicsByName(ctx, b)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	byGroup := make(map[string][]broker.TopicOffset)
 	for key, o := range t.offsets {
@@ -82,13 +99,23 @@ func (t Table) CommitOffsets(ctx context.Context, b *broker.Admin) error {
 		}
 	}
 
-	for group, offsets := range byGroup {
-		slices.SortFunc(offsets, func(a, b broker.TopicOffset) int { return cmp.Compare(a.Topic, b.Topic) })
-		if err := commitWithoutMembers(ctx, b, group, offsets); err != nil {
-			return fmt.Errorf("apply the offsets of committed transactions: %w", err)
+	within := coordinatorWithin
+	for _, group := range slices.Sorted(maps.Keys(byGroup)) {
+		offsets := byGroup[group]
+		slices.SortFunc(offsets, func(a, b broker.TopicOffset) int {
+			return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+		})
+
+		ofGroup, cancel := stall.WithTimeout(ctx, within)
+		if err := commitWithoutMembers(ofGroup, b, group, offsets); err != nil {
+			refused = append(refused, RefusedOffsets{Group: group, Offsets: offsets, Err: err})
 		}
+		if ofGroup.Err() != nil {
+			within = afterTimeoutWithin
+		}
+		cancel()
 	}
-	return nil
+	return refused, context.Cause(ctx)
 }
 
 // commitWithoutMembers removes the members that the broker remembers from before the migration.
@@ -125,9 +152,9 @@ type Partial struct {
 }
 
 // FindPartial returns the committed transactions that lack a marker on the broker, sorted by transactional id. Any records may be
-// missing before that marker. hadOneNode says that the broker had every acknowledged record, so an open transaction is whole.
+// missing before that marker. hadOneNode says that the broker had every acknowledged record, so each transaction is whole.
 func (t Table) FindPartial(ctx context.Context, b *broker.Admin, hadOneNode bool) ([]Partial, error) {
-	if len(t.producers) == 0 {
+	if len(t.producers) == 0 || hadOneNode {
 		return nil, nil
 	}
 	seen, err := t.describeProducers(ctx, b)
@@ -137,8 +164,12 @@ func (t Table) FindPartial(ctx context.Context, b *broker.Admin, hadOneNode bool
 
 	byID := make(map[string]Partial)
 	for id, p := range t.producers {
-		if lacking := p.lacking(seen[id], hadOneNode); len(lacking) > 0 {
+		lacking := p.lacking(seen[id])
+		if len(lacking) > 0 {
 			byID[p.ID] = Partial{p.ID, sortedOnce(byID[p.ID].Partitions, lacking), sortedOnce(byID[p.ID].Groups, p.Groups)}
+		}
+		if _, isNamed := byID[""]; len(p.Unlisted) > 0 && !isNamed { // nothing shows a partition that has none of its records
+			byID[""] = Partial{}
 		}
 	}
 	return slices.SortedFunc(maps.Values(byID), func(a, b Partial) int { return cmp.Compare(a.ID, b.ID) }), nil
@@ -192,13 +223,13 @@ func (t Table) describeProducers(ctx context.Context, b *broker.Admin) (map[int6
 }
 
 // lacking returns the partitions that may lack records of the producer's committed transactions.
-func (p *producer) lacking(seen map[place]broker.Producer, hadOneNode bool) (partitions []string) {
+func (p *producer) lacking(seen map[place]broker.Producer) (partitions []string) {
 	for name, topic := range p.Topics {
 		for partition, m := range topic.Partitions {
 			at := place{name, partition}
 			last, has := seen[at]
 			turn := writerOf(last).Turn
-			isWhole := turn > m.Turn || turn == m.Turn && (last.OpenFrom < 0 || hadOneNode)
+			isWhole := turn > m.Turn || turn == m.Turn && last.OpenFrom < 0
 			if !has || !isWhole {
 				partitions = append(partitions, at.String())
 			}

@@ -17,12 +17,28 @@ import (
 // Topic is the compacted topic that has the Table, beside the rows of package standalone.
 const Topic = broker.ScratchTopic + "-state"
 
+// ClusterKey is the key of package standalone's row about the cluster, which has a Stamp.
+const ClusterKey = "cluster"
+
 const (
 	keyPrefix      = "commit/"
 	clockKey       = keyPrefix + "clock"
 	producerPrefix = keyPrefix + "producer/" // followed by the producer id
 	offsetPrefix   = keyPrefix + "offset/"   // followed by topic/partition/group
 )
+
+// Stamp says that the node which wrote the cluster's row keeps the stored offsets current. A node may return to release 1.5.0 during
+// an upgrade. That release goes on copying offsets to the broker's coordinator, and writes the row without a Stamp.
+type Stamp struct {
+	KeepsDecisions bool `json:"keeps_decisions,omitempty"`
+}
+
+// outdatedIn returns a function that reports whether a row may be older than the offsets of the broker's coordinator.
+func outdatedIn(rows map[string][]byte) func(key string) bool {
+	var stamp Stamp
+	unstamped := json.Unmarshal(rows[ClusterKey], &stamp) == nil && !stamp.KeepsDecisions
+	return func(key string) bool { return unstamped && (key == clockKey || strings.HasPrefix(key, offsetPrefix)) }
+}
 
 // Table is the stored decisions and offsets. The zero value has none.
 type Table struct {
@@ -149,7 +165,11 @@ func newTable() Table {
 // Decode reads a Table from all rows of its topic. If rows are damaged, it returns the others, and the key of a damaged one.
 func Decode(rows map[string][]byte) (t Table, damagedKey string, err error) {
 	t = newTable()
+	isOutdated := outdatedIn(rows)
 	for key, value := range rows {
+		if isOutdated(key) {
+			continue
+		}
 		if failed := t.decodeRow(key, value); failed != nil {
 			damagedKey, err = key, failed
 		}

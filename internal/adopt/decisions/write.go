@@ -11,6 +11,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
+	"lockstep/internal/sys/stall"
 )
 
 // batchBytes bounds a record batch, which must fit into a segment of the table. It holds the offsets of about 40,000 partitions.
@@ -26,7 +27,7 @@ type brokerCopy struct {
 	// What the next write compares with rows.
 	dueProducers map[int64]bool
 	dueOffsets   map[offsetKey]bool // true: a new decision depends on it
-	damaged      []string
+	invalid      map[string]bool    // the keys of damaged and outdated rows
 }
 
 func newBrokerCopy() brokerCopy {
@@ -35,7 +36,7 @@ func newBrokerCopy() brokerCopy {
 
 // write serves all callers that have arrived since the last write began.
 func (w *Writer) write(_ context.Context, refresh []bool) (struct{}, error) {
-	ctx, cancel := context.WithTimeout(w.ctx, writeWithin)
+	ctx, cancel := stall.WithTimeout(w.ctx, writeWithin)
 	defer cancel()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -79,13 +80,14 @@ func (w *Writer) load(ctx context.Context) error {
 
 // mergeRows adds what the broker has to the table, and makes everything due.
 func (c *brokerCopy) mergeRows(rows map[string][]byte) {
+	isOutdated := outdatedIn(rows)
 	maps.DeleteFunc(rows, func(key string, _ []byte) bool { return !strings.HasPrefix(key, keyPrefix) })
 	c.rows = rows
-	c.damaged = nil
+	c.invalid = make(map[string]bool)
 	found := newTable()
 	for key, value := range rows {
-		if found.decodeRow(key, value) != nil {
-			c.damaged = append(c.damaged, key)
+		if isOutdated(key) || found.decodeRow(key, value) != nil {
+			c.invalid[key] = true
 		}
 	}
 
@@ -98,7 +100,9 @@ func (c *brokerCopy) mergeRows(rows map[string][]byte) {
 	}
 	maps.Copy(found.offsets, c.offsets)
 	c.offsets = found.offsets
-	c.makeOffsetsDue()
+	for key := range c.offsets {
+		c.makeDue(key)
+	}
 }
 
 func (c *brokerCopy) mergeProducer(id int64, p *producer) {
@@ -107,12 +111,6 @@ func (c *brokerCopy) mergeProducer(id int64, p *producer) {
 	}
 	c.producers[id].merge(p)
 	c.dueProducers[id] = true
-}
-
-func (c *brokerCopy) makeOffsetsDue() {
-	for key := range c.offsets {
-		c.makeDue(key)
-	}
 }
 
 func (c *brokerCopy) makeDue(key offsetKey) {
@@ -124,7 +122,7 @@ func (c *brokerCopy) makeDue(key offsetKey) {
 func (w *Writer) writeChanges(ctx context.Context, refresh bool) error {
 	c := &w.copy
 	if refresh {
-		c.makeOffsetsDue()
+		w.findChangedOffsets()
 	}
 	now := w.takeNews()
 
@@ -142,7 +140,7 @@ func (w *Writer) writeChanges(ctx context.Context, refresh bool) error {
 	}
 
 	c.clock = now
-	c.damaged = nil
+	c.invalid = nil
 	c.dueProducers = make(map[int64]bool)
 	c.dueOffsets = make(map[offsetKey]bool)
 	w.inbox.noteStored(producers, c.since)
@@ -173,10 +171,7 @@ func (w *Writer) takeNews() (now clock) {
 	})
 
 	for key, id := range topicIDs {
-		c.offsets[key].UUID = nil
-		if uuid, exists := w.node.BrokerTopic(id); exists {
-			c.offsets[key].UUID = uuid[:]
-		}
+		c.offsets[key].UUID = w.uuidOf(id)
 	}
 	for id, p := range n.producers {
 		p.Cluster = now.Cluster
@@ -271,12 +266,12 @@ func (w *Writer) hasReached(tp fsm.TP, offset int64) bool {
 func (c *brokerCopy) changedRows() []broker.Row {
 	var others, decided []broker.Row
 	add := func(rows *[]broker.Row, key string, value []byte) {
-		if !bytes.Equal(value, c.rows[key]) || slices.Contains(c.damaged, key) {
+		if !bytes.Equal(value, c.rows[key]) || c.invalid[key] {
 			*rows = append(*rows, broker.Row{Key: key, Value: value})
 		}
 	}
 
-	for _, key := range c.damaged {
+	for key := range c.invalid {
 		others = append(others, broker.Row{Key: key})
 	}
 	for key, isDecided := range c.dueOffsets {
@@ -307,6 +302,7 @@ func (w *Writer) writeRows(ctx context.Context, rows []broker.Row) error {
 	if err := w.admin.WriteRows(ctx, Topic, rows[first:]); err != nil {
 		return err
 	}
+	stall.Progress(ctx)
 	for _, row := range rows[first:] {
 		w.copy.rows[row.Key] = row.Value
 		if row.Value == nil {

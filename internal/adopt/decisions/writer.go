@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// writeWithin bounds one write, which may begin by reading the table.
+	// writeWithin bounds the time without progress in one write, which may begin by reading the table.
 	writeWithin = time.Minute
 	// firstPause after a failed write doubles up to longestPause.
 	firstPause   = 10 * time.Millisecond

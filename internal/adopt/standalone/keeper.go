@@ -13,6 +13,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/broker"
 	"lockstep/internal/sys/finding"
+	"lockstep/internal/sys/stall"
 	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
 )
@@ -191,7 +192,7 @@ func ignoreWithoutQuorum(err error) error {
 // load waits for the catalog, because a node that replays its Raft log would move offsets back, and delete the newer groups.
 func (k *Keeper) load(ctx context.Context, since time.Time) (err error) {
 	k.copy = nil
-	ctx, cancel := context.WithTimeout(ctx, loadWithin)
+	ctx, cancel := stall.WithTimeout(ctx, loadWithin)
 	defer cancel()
 	if err := k.node.CatalogCurrent(ctx); err != nil {
 		return fmt.Errorf("%w: %w", errNoCatalog, err)

@@ -61,7 +61,14 @@ func (k *Keeper) writeState(ctx context.Context) {
 	s.checked = time.Now()
 	s.version = version
 
+	if !s.cluster.KeepsDecisions && k.BeforeOffsets != nil { // it deletes the stored offsets that must not get the stamp
+		if s.err = k.BeforeOffsets(ctx); s.err != nil {
+			return
+		}
+	}
+
 	cluster, want := k.readState()
+	cluster.KeepsDecisions = true
 	cluster.Term = max(cluster.Term, s.cluster.Term)
 	cluster.NextProducer = max(cluster.NextProducer, s.cluster.NextProducer)
 	cluster.Complete = k.completeAt(ctx, cluster)

@@ -17,7 +17,7 @@ import (
 const StateTopic = decisions.Topic
 
 const (
-	clusterKey  = "cluster"
+	clusterKey  = decisions.ClusterKey
 	topicPrefix = "topic/"
 )
 
@@ -48,6 +48,7 @@ type Cluster struct {
 	Written time.Time `json:"written,omitzero"`
 	// Complete is the last time at which the broker lacked nothing. It is noted only if the cluster has other brokers.
 	Complete time.Time `json:"complete,omitzero"`
+	decisions.Stamp
 }
 
 // Member is a node of the cluster.

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/configs"
+	"lockstep/internal/adopt/decisions"
 	"lockstep/internal/adopt/leaving"
 	"lockstep/internal/adopt/standalone"
 	"lockstep/internal/broker"
@@ -133,9 +134,11 @@ func (l *departure) handBack(ctx context.Context) error {
 		}
 		l.sayHandedBack(report)
 		if l.state.Forced { // otherwise the node has just written every offset
-			if err := kept.Decisions.CommitOffsets(ctx, b); err != nil {
+			refused, err := kept.Decisions.CommitOffsets(ctx, b)
+			if err != nil {
 				return err
 			}
+			l.sayRefused(refused)
 		}
 		l.lowerOffsets(ctx, kept)
 		if err := l.sayReserved(ctx, kept); err != nil {
@@ -163,6 +166,17 @@ func (l *departure) lowerOffsets(ctx context.Context, kept standalone.State) {
 	}
 	if err != nil {
 		l.say("Take care: a committed offset may be beyond the end of its log: %v. Before producers start, look for a negative lag with kafka-consumer-groups.sh.", err)
+	}
+}
+
+// sayRefused prints every offset, because the broker's state is deleted next.
+func (l *departure) sayRefused(refused []decisions.RefusedOffsets) {
+	for _, r := range refused {
+		l.say("Take care: the broker has not taken the offsets that transactions have committed for the group %q: %v. Before the group "+
+			"starts, set them with kafka-consumer-groups.sh --reset-offsets --from-file, or it repeats its work:", r.Group, r.Err)
+		for _, o := range r.Offsets {
+			l.say("  %s,%d,%d", o.Topic, o.Partition, o.Offset)
+		}
 	}
 }
 
