@@ -19,9 +19,12 @@ func TestBenchRecover(t *testing.T) {
 	partitions := int32(harness.EnvInt(t, "BENCH_PARTITIONS", 1000))
 	c := harness.NewClusterWith(t, harness.ClusterOpts{Begin: 1})
 	n := c.Node(1)
-	if err := harness.CreateTopic(t.Context(), n.KafkaAddr(), "wide", partitions, 1); err != nil {
-		t.Fatal(err)
+	createTopic := func(name string, partitions int32) {
+		if err := harness.CreateTopic(t.Context(), n.KafkaAddr(), name, partitions, 1); err != nil {
+			t.Fatal(err)
+		}
 	}
+	createTopic("wide", partitions)
 	n.Must(t, "status", "--wait", "5m")
 	harness.ProduceAll(t, harness.NewHistory("wide"), c.Bootstrap(), "bench", partitions, 1)
 
@@ -39,7 +42,7 @@ func TestBenchRecover(t *testing.T) {
 		read := since()
 
 		fresh := fmt.Sprint("fresh-", round)
-		c.CreateTopic(n, fresh, 1)
+		createTopic(fresh, 1)
 		harness.ProduceAll(t, harness.NewHistory(fresh), c.Bootstrap(), "bench", 1, 1)
 		created := since()
 
