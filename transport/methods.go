@@ -41,6 +41,8 @@ const (
 	MethodEndTransactionsBelow uint8 = 91 // a group's leader aborts the transactions that lockstep recover left open
 	MethodVerifyTransaction    uint8 = 92 // which transaction a batch belongs to
 
+	MethodEarlierDecisions uint8 = 93 // what a node's broker knows of an earlier cluster's transactions in a topic
+
 	// For the status page.
 	MethodRequestCounters uint8 = 100 // the totals of a node's client requests
 	MethodLastHour        uint8 = 101 // the samples that a node has of the last hour

@@ -231,6 +231,7 @@ func printOutcomes(w io.Writer, outcomes []adopted) error {
 		}
 	}
 	printIgnored(w, outcomes)
+	printPartial(w, outcomes)
 	if err := printFirstNewOffsets(w, firstNew); err != nil {
 		return err
 	}
@@ -255,6 +256,24 @@ func printIgnored(w io.Writer, outcomes []adopted) {
 	slices.Sort(lines)
 	for _, line := range slices.Compact(lines) {
 		fmt.Fprintf(w, "! %s\n", line)
+	}
+}
+
+// printPartial prints each warning once, because every adoption names the transactions of a topic that no broker has.
+func printPartial(w io.Writer, outcomes []adopted) {
+	var warnings []string
+	for _, one := range outcomes {
+		if one.Result == nil {
+			continue
+		}
+		for _, t := range one.Result.Partial {
+			warnings = append(warnings, strings.Join(t.Warning, "\n! "))
+		}
+	}
+
+	slices.Sort(warnings)
+	for _, warning := range slices.Compact(warnings) {
+		fmt.Fprintf(w, "! %s\n", warning)
 	}
 }
 

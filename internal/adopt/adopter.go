@@ -102,6 +102,7 @@ func New(cfg Config, n *raftnode.Node, v View, requests Requests, transactions T
 		brokers.awaitAll = cfg.AutoAdopt
 		brokers.ignored = cfg.Ignored
 		brokers.earlier.broker = cfg.Tables
+		brokers.earlier.running = adopter.runningCluster
 		brokers.finisher = cfg.Tables
 		brokers.earlier.defaults = cfg.Defaults
 		brokers.tookOver = cfg.TakeOver != nil && cfg.TakeOver.Founder

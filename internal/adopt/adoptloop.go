@@ -80,6 +80,11 @@ func (a *Adopter) reportForeign(ctx context.Context, warned *bool) (done bool) {
 		}
 	}
 	a.view.SetFormerTopics(former)
+	if len(former) > 0 {
+		if _, _, err := a.brokers.earlier.readWithClock(ctx); err != nil {
+			a.log.Debug("cannot save the clock of an earlier cluster's decisions yet", "error", err)
+		}
+	}
 	if len(names) > 0 && !*warned {
 		a.log.Warn("the broker holds topics that are not lockstep's: clients do not see them until they are adopted; `lockstep adopt` lists them",
 			"topics", len(names), "first", names[0])

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"lockstep/fsm"
+	"lockstep/internal/adopt/decisions"
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/foreigntopics"
 	"lockstep/internal/sys/quorum"
@@ -48,6 +49,8 @@ type AdoptResult struct {
 	AbortedOn  []int32  `json:"aborted_on,omitempty"`       // nodes on whose broker open transactions were aborted
 	// Aborted describes the first such transaction on each of those brokers.
 	Aborted []string `json:"aborted,omitempty"`
+	// Partial are the transactions that an earlier cluster has committed, and of which the adopted copy may have only a part.
+	Partial []PartialTransaction `json:"partial_transactions,omitempty"`
 
 	// FirstNewOffsets are the offsets of the partitions' next records, and Gap is the sum of the unused offsets before them.
 	FirstNewOffsets []int64 `json:"first_new_offsets"`
@@ -76,6 +79,7 @@ func (a *Adopter) Adopt(ctx context.Context, o AdoptRequest) (*AdoptResult, erro
 		return nil, fmt.Errorf("%w: %s", ErrNotAdoptable, why)
 	}
 	p := &adoptPlan{request: o, copies: worthAdopting(byNode), silent: silent, served: a.served()}
+	a.collectDecisions(ctx, p)
 	if err := p.choose(); err != nil {
 		return nil, err
 	}
@@ -89,6 +93,10 @@ func (a *Adopter) Adopt(ctx context.Context, o AdoptRequest) (*AdoptResult, erro
 	if err := p.decide(a.node.WithBroker(a.node.Catalog().Voters())); err != nil {
 		return nil, err
 	}
+	if err := p.refuseUndecided(); err != nil {
+		return nil, err
+	}
+	partial := a.findPartial(ctx, p)
 	config, dropped := topicsettings.Adoptable(p.scan.ConfigToAdopt())
 	if o.AbortOpen && len(p.withOpen()) > 0 {
 		if err := a.abortOpen(ctx, p, topic); err != nil {
@@ -99,6 +107,7 @@ func (a *Adopter) Adopt(ctx context.Context, o AdoptRequest) (*AdoptResult, erro
 		return nil, err
 	}
 	p.result.TopicID, p.result.Dropped = topic, dropped
+	p.result.Partial = partial
 	return a.enter(ctx, p, config)
 }
 
@@ -109,7 +118,7 @@ func (a *Adopter) enter(ctx context.Context, p *adoptPlan, config map[string]str
 	command := fsm.AdoptTopic{Topic: r.TopicID, Name: r.Topic, Groups: a.cfg.Groups, Config: config, Adopted: p.adopted(), Offsets: p.scan.Offsets}
 	command.Factor = 1 // as on its single broker, so that tools which declare topics find no change
 
-	if p.scan.EpochOffset > 0 { // an earlier cluster had the topic
+	if p.isOfEarlierCluster() {
 		command.EpochOffset = p.scan.EpochOffset
 		command.Factor = p.scan.Factor
 	}
@@ -162,6 +171,9 @@ type adoptPlan struct {
 	silent  map[int32]string
 	served  bool // clients are already accepted
 
+	excerpts       decisions.Excerpts
+	withoutExcerpt map[int32]string // by member, why its broker's decisions are unknown
+
 	source  int32
 	scan    *foreigntopics.Content           // of the source
 	same    map[int32]*foreigntopics.Content // by node, only copies with the source's records; the source is one of them
@@ -177,6 +189,9 @@ func (p *adoptPlan) choose() error {
 		return fmt.Errorf("adopt topic %s: %w%s", p.request.Topic, ErrNothingForeign, p.silence())
 	case p.request.From == 0:
 		p.source = nodes[0]
+		if len(p.request.Discard) == 0 { // otherwise the operator expects the first copy to stay
+			p.source = p.excerpts.Newest(nodes)
+		}
 		if first := p.copies[p.source]; !first.Empty() {
 			break
 		}
@@ -202,10 +217,12 @@ func withMostPartitions(copies map[int32]foreigntopics.ForeignTopic) int32 {
 	return slices.MaxFunc(slices.Sorted(maps.Keys(copies)), func(a, b int32) int { return len(copies[a].Partitions) - len(copies[b].Partitions) })
 }
 
-func (p *adoptPlan) silence() string {
+func (p *adoptPlan) silence() string { return describeSilent(p.silent) }
+
+func describeSilent(silent map[int32]string) string {
 	var out []string
-	for _, id := range slices.Sorted(maps.Keys(p.silent)) {
-		out = append(out, fmt.Sprintf("node %d could not be queried: %s", id, p.silent[id]))
+	for _, id := range slices.Sorted(maps.Keys(silent)) {
+		out = append(out, fmt.Sprintf("node %d could not be queried: %s", id, silent[id]))
 	}
 	if len(out) == 0 {
 		return ""
@@ -221,8 +238,9 @@ func (a *Adopter) compareCopies(ctx context.Context, p *adoptPlan, topic uint64,
 			nodes = append(nodes, id)
 		}
 	}
+	decided := p.excerpts.Merge(p.source)
 	contents, errs := peercall.AskAll(nodes, func(id int32) (*foreigntopics.Content, error) {
-		return a.brokers.scan(ctx, id, scanQuery{Name: p.request.Topic, Topic: topic, Gaps: true,
+		return a.brokers.scan(ctx, id, scanQuery{Name: p.request.Topic, Topic: topic, Gaps: true, Decided: decided,
 			AbortOpen: slices.Contains(abort, id), Senders: p.served, NoOffsets: id != p.source,
 			Ignored: id == p.source && a.asksForIgnored(p.request)})
 	})

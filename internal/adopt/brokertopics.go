@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"lockstep/internal/adopt/decisions"
 	"lockstep/internal/broker"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/foreigntopics"
@@ -56,6 +57,7 @@ func NewBrokerTopics(self int32, foreign ForeignTopics, n *raftnode.Node, v View
 	n.Handle(transport.MethodForeignTopics, peercall.Handler("a request about the broker's topics", c.localForeignTopics))
 	n.Handle(transport.MethodCheckTopic, peercall.Handler("a request about the broker's topics", c.localObstacle))
 	n.Handle(transport.MethodScanTopic, peercall.Handler("a request about the broker's topics", c.respondToScan))
+	n.Handle(transport.MethodEarlierDecisions, peercall.Handler("a request about the broker's topics", c.localExcerpt))
 	return c
 }
 
@@ -72,18 +74,20 @@ type scanQuery struct {
 	Gaps bool `json:"gaps,omitempty"`
 	// Ignored asks for Content.Ignored.
 	Ignored bool `json:"ignored,omitempty"`
+	// Decided is what all brokers have stored of an earlier cluster's transactions.
+	Decided decisions.Merged `json:"decided,omitzero"`
 }
 
 // handleScan reads a topic on the local broker.
 func (b *BrokerTopics) handleScan(ctx context.Context, q scanQuery) (*foreigntopics.Content, error) {
 	if q.AbortOpen {
-		if err := b.endOpen(ctx, q.Name); err != nil {
+		if err := b.endOpen(ctx, q.Name, q.Decided); err != nil {
 			return nil, err
 		}
 	}
 	content, err := b.foreign.Scan(ctx, q.Name, q.Topic)
 	if err == nil && broker.HasPermissive(content.Config) { // a node has had the topic, and has not handed it back
-		if err = b.applyDecisions(ctx, q.Name, content); err == nil {
+		if err = b.applyDecisions(ctx, q.Name, q.Decided, content); err == nil {
 			err = b.earlier.applyTo(ctx, q.Name, content)
 		}
 	}

@@ -30,7 +30,9 @@
 // # Adopting from an earlier cluster
 //
 // If the chosen broker has a standalone.State for the topic, the topic id and the configs come from there, and the leader epochs and
-// producer ids continue above those of the earlier cluster. Package readopt adopts a topic of the running cluster again.
+// producer ids continue above those of the earlier cluster. Its transactions are ended by the decisions that all brokers have stored,
+// and the newest stored offsets replace those of the chosen broker. Package readopt adopts a topic of the running cluster
+// again.
 //
 // # Comparing adopted records
 //

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/adopt/decisions"
 	"lockstep/internal/adopt/standalone"
 	"lockstep/internal/broker"
 	"lockstep/internal/kafkaconfig"
@@ -25,12 +26,16 @@ const earlierStateFor = time.Minute
 
 // earlierState reads what an earlier cluster has left on the local broker. Any goroutine may call its methods.
 type earlierState struct {
-	broker   standalone.TableReader   // nil: there is no such state
-	defaults func() map[string]string // Config.Defaults
+	broker   decisions.RowStore                           // nil: there is no such state
+	running  func(context.Context) (fsm.TopicSeed, error) // identifies this node's cluster
+	defaults func() map[string]string                     // Config.Defaults
 
 	mu     sync.Mutex
 	state  standalone.State
 	readAt time.Time
+
+	clock   decisions.EarlierClock
+	clockAt time.Time
 }
 
 func (e *earlierState) read(ctx context.Context) (standalone.State, error) {
@@ -47,6 +52,38 @@ func (e *earlierState) read(ctx context.Context) (standalone.State, error) {
 	e.state = state
 	e.readAt = time.Now()
 	return state, nil
+}
+
+// readWithClock also saves the clock of the broker's decisions, which this cluster's first transaction would overwrite.
+func (e *earlierState) readWithClock(ctx context.Context) (state standalone.State, clock decisions.EarlierClock, err error) {
+	if state, err = e.read(ctx); err != nil || state.ID == "" {
+		return state, clock, err
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if time.Since(e.clockAt) < earlierStateFor {
+		return state, e.clock, nil
+	}
+
+	running, err := e.running(ctx)
+	if err == nil {
+		clock, err = decisions.KeepEarlierClock(ctx, e.broker, running)
+	}
+	if err != nil {
+		return state, clock, fmt.Errorf("read how far the broker has followed an earlier cluster: %w", err)
+	}
+	e.clock = clock
+	e.clockAt = time.Now()
+	return state, clock, nil
+}
+
+// runningCluster waits for the catalog, because a node that is replaying its Raft log would take its own cluster for an earlier one.
+func (a *Adopter) runningCluster(ctx context.Context) (seed fsm.TopicSeed, err error) {
+	if err := a.requests.CatalogCurrent(ctx); err != nil {
+		return seed, err
+	}
+	a.node.Catalog().Read(func(g *fsm.Group) { seed = g.Catalog.TopicSeed })
+	return seed, nil
 }
 
 // applyTo makes a scanned topic look to clients as it did in the earlier cluster.

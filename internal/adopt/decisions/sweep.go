@@ -26,6 +26,9 @@ type sweep struct {
 	cluster  fsm.TopicSeed
 	ours     map[string]uint64 // the catalog's topics
 	onBroker map[string]broker.TopicInfo
+	// waiting are the topics that wait for their adoption on any broker, sorted. mayWait is also true before they are listed.
+	waiting []string
+	mayWait bool
 	// ends has the log end offsets of the partitions that have had transactions, as their Raft groups had them.
 	ends map[fsm.TP]int64
 	// caughtUp is the beginning of the last sweep whose ends the broker has reached.
@@ -74,6 +77,8 @@ func (w *Writer) beginSweep(ctx context.Context, last *sweep) (s *sweep, err err
 	}
 	w.node.ReadCatalog(func(g *fsm.Group) {
 		s.cluster = g.Catalog.TopicSeed
+		s.waiting = g.Catalog.Adoption.Waiting
+		s.mayWait = len(s.waiting) > 0 || g.Catalog.BrokersUnasked()
 		for id, t := range g.Catalog.Topics {
 			if t.State != fsm.TopicDeleting {
 				s.ours[t.Name] = id
@@ -97,14 +102,24 @@ func (w *Writer) beginSweep(ctx context.Context, last *sweep) (s *sweep, err err
 	return s, nil
 }
 
-// hasForeignTopics reports whether a topic of an earlier cluster may still wait for its adoption.
+// hasForeignTopics reports whether a topic of an earlier cluster may still wait for its adoption. This broker may have the only
+// decision for a topic that only other brokers have.
 func (s *sweep) hasForeignTopics() bool {
 	for name := range s.onBroker {
 		if _, isOurs := s.ours[name]; !isOurs {
 			return true
 		}
 	}
-	return false
+	return s.mayWait
+}
+
+// awaitsAdoption reports whether an offset is in a topic of an earlier cluster. Such a topic may be adopted from another broker, whose
+// coordinator has an older offset.
+func (s *sweep) awaitsAdoption(key offsetKey, o *offset) bool {
+	if _, isOurs := s.ours[key.topic]; isOurs {
+		return false
+	}
+	return o.isIn(s.onBroker[key.topic], key.partition) || slices.Contains(s.waiting, key.topic)
 }
 
 // sweepProducers deletes the producers whose markers the broker has.
@@ -204,13 +219,12 @@ func (w *Writer) deleteCopied(s *sweep, keys []offsetKey, has map[string][]broke
 	defer w.mu.Unlock()
 	for _, key := range keys {
 		o := w.copy.offsets[key]
-		if o == nil || s.began.Sub(o.decidedAt) < keepFor {
+		if o == nil || s.began.Sub(o.decidedAt) < keepFor || s.awaitsAdoption(key, o) {
 			continue
 		}
 
 		_, isOurs := s.ours[key.topic]
-		isGone := !isOurs && !o.isIn(s.onBroker[key.topic], key.partition)
-		if c, isCopied := copied[place{key.topic, key.partition}]; isGone || isCopied && o.isCoveredBy(c) {
+		if c, isCopied := copied[place{key.topic, key.partition}]; !isOurs || isCopied && o.isCoveredBy(c) {
 			delete(w.copy.offsets, key)
 			w.copy.makeDue(key)
 		}

@@ -23,15 +23,8 @@ func (l *departure) findPartial(ctx context.Context, kept standalone.State) (par
 func (l *departure) sayTransactions(partial []decisions.Partial) {
 	l.say("Each transaction whose commit the broker has stored is finished, with its offsets. Other open transactions are aborted.")
 	for _, p := range partial {
-		if p.ID == "" {
-			l.say("Take care: the broker was catching up, and may have only a part of committed transactions in %q and other partitions. "+
-				"Their transactional ids and groups are not known.", p.Partitions)
-			continue
-		}
-
-		l.say("Take care: the broker may have only a part of what the transactional id %q has committed. Records may be missing in %q.", p.ID, p.Partitions)
-		if len(p.Groups) > 0 {
-			l.say("  The groups %q continue behind the input of those transactions, and do not write the missing records again.", p.Groups)
+		for _, line := range p.Warning() {
+			l.say("%s", line)
 		}
 	}
 }

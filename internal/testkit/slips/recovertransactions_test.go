@@ -77,16 +77,9 @@ func newAloneRound(t *testing.T, seed uint64, dir string) *aloneRound {
 }
 
 func (r *aloneRound) play() {
-	r.admin = broker.NewAdmin(broker.Config{BootstrapServer: r.survivor.address(brokerPort), Network: r.survivor.host, Logger: r.log})
+	r.admin = r.brokerOf(r.survivor)
 	defer r.admin.Close()
-	for _, m := range r.machines {
-		m.start()
-	}
-	r.heal()
-	r.createTopics(topic{orders, 1, nil}, topic{invoices, invoicesPartitions, nil})
-	r.heal()
-	r.fillOrders()
-
+	r.startWithOrders()
 	r.checkTableEmpties()
 	r.rewind()
 	for _, name := range workers {
@@ -107,6 +100,16 @@ func (r *aloneRound) play() {
 	r.checkTransactions(partial)
 }
 
+func (r *aloneRound) startWithOrders() {
+	for _, m := range r.machines {
+		m.start()
+	}
+	r.heal()
+	r.createTopics(topic{orders, 1, nil}, topic{invoices, invoicesPartitions, nil})
+	r.heal()
+	r.fillOrders()
+}
+
 // fillOrders makes the input longer than any offset that the workers commit.
 func (r *aloneRound) fillOrders() {
 	client, closeClient := r.apps.newClient(r.apps.writing)
@@ -124,14 +127,7 @@ func (r *aloneRound) work(ctx context.Context, name string, last int64) {
 	defer closeClient()
 
 	for n := int64(1); n <= last && client.BeginTransaction() == nil; n++ {
-		var records []*kgo.Record
-		for partition := range int32(invoicesPartitions) {
-			records = append(records, &kgo.Record{Topic: invoices, Partition: partition, Value: fmt.Appendf(nil, "%s %d", name, n)})
-		}
-		if client.ProduceSync(ctx, records...).FirstErr() != nil || stageOffset(ctx, client, name, n) != nil {
-			return
-		}
-		if client.EndTransaction(ctx, kgo.TryCommit) != nil {
+		if fillTransaction(ctx, client, name, n) != nil || client.EndTransaction(ctx, kgo.TryCommit) != nil {
 			return
 		}
 
@@ -140,6 +136,17 @@ func (r *aloneRound) work(ctx context.Context, name string, last int64) {
 		r.ackedMu.Unlock()
 		<-time.After(100 * time.Millisecond)
 	}
+}
+
+func fillTransaction(ctx context.Context, client *kgo.Client, name string, n int64) error {
+	var records []*kgo.Record
+	for partition := range int32(invoicesPartitions) {
+		records = append(records, &kgo.Record{Topic: invoices, Partition: partition, Value: fmt.Appendf(nil, "%s %d", name, n)})
+	}
+	if err := client.ProduceSync(ctx, records...).FirstErr(); err != nil {
+		return err
+	}
+	return stageOffset(ctx, client, name, n)
 }
 
 func stageOffset(ctx context.Context, client *kgo.Client, name string, offset int64) error {
