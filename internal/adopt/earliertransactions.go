@@ -37,7 +37,7 @@ type EarlierBroker interface {
 // PartialTransaction is decisions.Partial, as an AdoptResult has it.
 type PartialTransaction struct {
 	ID         string   `json:"transactional_id,omitempty"`
-	Partitions []string `json:"partitions"`
+	Partitions []string `json:"partitions,omitempty"`
 	Groups     []string `json:"groups,omitempty"`
 	Warning    []string `json:"warning"`
 }
@@ -90,7 +90,7 @@ func (a *Adopter) findPartial(ctx context.Context, p *adoptPlan) (all []PartialT
 
 // isLost reports whether no broker that responds has a topic, and this cluster has not adopted it.
 func (a *Adopter) isLost(ctx context.Context, name string) bool {
-	if listed, _ := topicListing(a.node); slices.Contains(listed.Waiting, name) {
+	if listed, _ := topicListing(a.node); slices.Contains(listed.Waiting, name) || a.node.TopicNamed(name) != nil {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
@@ -116,8 +116,7 @@ func (b *BrokerTopics) localExcerpt(ctx context.Context, q scanQuery) (none deci
 		return none, fmt.Errorf("look the topic up: %w", err)
 	}
 
-	e := state.Decisions.Excerpt(info)
-	e.Clock = clock
+	e := state.Decisions.Excerpt(info, clock)
 	noted, isNoted := state.TopicOf(info)
 	if isNoted {
 		e.KafkaID = noted.KafkaID

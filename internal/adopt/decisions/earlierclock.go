@@ -30,7 +30,7 @@ func KeepEarlierClock(ctx context.Context, b RowStore, running fsm.TopicSeed) (E
 		return EarlierClock{}, err
 	}
 	last, kept := decodeClock(rows[clockKey]), decodeClock(rows[earlierClockKey])
-	if last == (EarlierClock{}) || last.Cluster == running || last == kept {
+	if last == (EarlierClock{}) || last.Cluster == running || last == kept || outdatedIn(rows)(clockKey) {
 		return kept, nil
 	}
 

@@ -22,6 +22,8 @@ type Excerpt struct {
 	KafkaID string `json:"kafka_id,omitempty"`
 	// HadOneNode says that the broker has every acknowledged record.
 	HadOneNode bool `json:"had_one_node,omitempty"`
+	// HasUnlisted says that the broker knows some of the earlier cluster's commits only from their markers.
+	HasUnlisted bool `json:"has_unlisted,omitempty"`
 
 	Producers map[int64]excerptProducer `json:"producers,omitempty"`
 	Offsets   []fsm.AdoptedOffset       `json:"offsets,omitempty"`
@@ -38,8 +40,8 @@ type excerptProducer struct {
 }
 
 // Excerpt returns the table's part of an Excerpt. It has every producer, because another broker's copy may need any decision.
-func (t Table) Excerpt(info broker.TopicInfo) Excerpt {
-	e := Excerpt{Producers: make(map[int64]excerptProducer)}
+func (t Table) Excerpt(info broker.TopicInfo, clock EarlierClock) Excerpt {
+	e := Excerpt{Clock: clock, Producers: make(map[int64]excerptProducer)}
 	for id, p := range t.producers {
 		awaited := make(map[string]map[int32]int16)
 		for name, topic := range p.Topics {
@@ -49,6 +51,7 @@ func (t Table) Excerpt(info broker.TopicInfo) Excerpt {
 			}
 		}
 		e.Producers[id] = excerptProducer{p.Committed, p.ID, p.Groups, awaited}
+		e.HasUnlisted = e.HasUnlisted || len(p.Unlisted) > 0 && p.Cluster == clock.Cluster
 	}
 
 	for _, o := range t.OffsetsIn(info) {
@@ -152,6 +155,9 @@ func (e Excerpt) isSameTopic(other Excerpt) bool {
 // FindPartial returns the committed transactions of which the copy of the node source may have only a part, sorted by
 // transactional id. The result is the same before and after an adoption has written their markers.
 func (all Excerpts) FindPartial(source int32, topic string) []Partial {
+	if all[source].HadOneNode {
+		return nil
+	}
 	seen := make(map[int64]map[place]broker.Producer)
 	for _, last := range all[source].Logged {
 		if seen[last.ID] == nil {
@@ -164,8 +170,11 @@ func (all Excerpts) FindPartial(source int32, topic string) []Partial {
 	}
 
 	byID := make(map[string]Partial)
+	if all[source].HasUnlisted { // nothing shows a partition that has none of their records
+		byID[""] = Partial{}
+	}
 	for id, p := range all.awaitedIn(topic) {
-		if lacking := p.lacking(seen[id], all[source].HadOneNode); len(lacking) > 0 {
+		if lacking := p.lacking(seen[id]); len(lacking) > 0 {
 			byID[p.ID] = Partial{p.ID, sortedOnce(byID[p.ID].Partitions, lacking), sortedOnce(byID[p.ID].Groups, p.Groups)}
 		}
 	}

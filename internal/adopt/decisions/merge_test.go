@@ -82,6 +82,7 @@ func TestPartialTransactionsOfTheAdoptedCopy(t *testing.T) {
 		"an interrupted adoption has ended it": {Excerpt{Logged: logged(16, -1)}, named},
 		"it has only the previous transaction": {Excerpt{Logged: logged(15, -1)}, named},
 		"it has nothing of the producer":       {Excerpt{}, named},
+		"it was catching up":                   {Excerpt{Logged: logged(23, -1), HasUnlisted: true}, []Partial{{}}},
 		"it has every acknowledged record":     {Excerpt{Logged: logged(16, 9), HadOneNode: true}, nil},
 	} {
 		if got := (Excerpts{1: c.source, 2: other}).FindPartial(1, "t"); !reflect.DeepEqual(got, c.want) {
@@ -146,7 +147,7 @@ func FuzzExcerpts(f *testing.F) {
 		}
 		all.Merge(1).Table()
 		for _, p := range all.FindPartial(1, "t") {
-			if len(p.Partitions) == 0 {
+			if p.ID != "" && len(p.Partitions) == 0 {
 				t.Fatalf("%+v is named without a partition", p)
 			}
 		}

@@ -5,8 +5,12 @@ import "fmt"
 // Warning returns the lines in which the commands tell the operator of the transactions.
 func (p Partial) Warning() []string {
 	if p.ID == "" {
-		return []string{fmt.Sprintf("Take care: the broker was catching up, and may have only a part of committed transactions in %q and "+
-			"other partitions. Their transactional ids and groups are not known.", p.Partitions)}
+		where := "any partition"
+		if len(p.Partitions) > 0 {
+			where = fmt.Sprintf("%q and other partitions", p.Partitions)
+		}
+		return []string{"Take care: the broker was catching up, and may have only a part of committed transactions in " + where +
+			". Their transactional ids and groups are not known."}
 	}
 
 	lines := []string{fmt.Sprintf("Take care: the broker may have only a part of what the transactional id %q has committed. "+

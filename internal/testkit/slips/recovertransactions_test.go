@@ -95,7 +95,11 @@ func (r *aloneRound) play() {
 	for range 2 { // the command may be repeated
 		_, err = standalone.HandBack(r.t.Context(), r.admin, state)
 		r.must(err)
-		r.must(state.Decisions.CommitOffsets(r.t.Context(), r.admin))
+		refused, err := state.Decisions.CommitOffsets(r.t.Context(), r.admin)
+		r.must(err)
+		if len(refused) > 0 {
+			r.fail("offsets of commits", "the broker has refused %+v", refused)
+		}
 	}
 	r.checkTransactions(partial)
 }
