@@ -105,7 +105,8 @@ func (r *Request) ViewServingWithin(limit time.Duration, look func() *proxy.View
 	}
 
 	deadline := time.Now().Add(min(limit, catchUpTimeout))
-	r.AwaitView(time.Until(deadline), ready)
+	// After a pause of the process, look lacks the leaderships until they are confirmed, although the published View has them.
+	r.AwaitView(time.Until(deadline), func(*proxy.View) bool { return ready(look()) })
 	r.awaitCreated(time.Until(deadline), look(), asked)
 	return r.viewFor(r.Context, look, hasAll(asked))
 }

@@ -18,6 +18,7 @@ type fakeLag struct {
 	unreachable error                           // of UpToDate
 	aboutToLead func(proxy.TopicPartition) bool // nil: no partition
 	transfer    func()                          // ends when a request waits for it; may be nil
+	unconfirmed *proxy.View                     // what View, but not Changed, returns after a pause of the process
 }
 
 func (c *fakeCluster) AwaitNewLeaders(context.Context) {
@@ -136,6 +137,34 @@ func TestNodeWaitsForWhatItIsAboutToLead(t *testing.T) {
 				return !slices.ContainsFunc(asked, func(p proxy.TopicPartition) bool { return p.Partition != 1 })
 			}
 		})
+		if code := codeOfAnswer(c, req); code != 0 {
+			t.Errorf("%T: %v", req, kerr.ErrorForCode(code))
+		}
+	}
+}
+
+// Kafka responds late after a pause. With NOT_LEADER_OR_FOLLOWER, a sarama consumer that is just starting would give up.
+func TestRequestsWaitForTheConfirmationAfterAPause(t *testing.T) {
+	f := newFixture(t, noAuthorizer)
+	f.createTopic("orders", 2, nil)
+	f.cluster.setLeader("orders", 1, -1)
+	paused, c := f.cluster.View(), f.dial()
+	f.cluster.setLeader("orders", 1, 1)
+
+	for req, needsLeader := range aboutSecondPartition() {
+		if !needsLeader {
+			continue
+		}
+		asked := 0
+		confirm := func(proxy.TopicPartition) bool {
+			if asked++; asked == 2 { // the request waits by now
+				f.cluster.behave(func() { f.cluster.reads.lag.unconfirmed = nil })
+				f.cluster.update(func(*proxy.View) {})
+			}
+			return true
+		}
+		f.cluster.behave(func() { f.cluster.reads.lag = fakeLag{unconfirmed: paused, aboutToLead: confirm} })
+
 		if code := codeOfAnswer(c, req); code != 0 {
 			t.Errorf("%T: %v", req, kerr.ErrorForCode(code))
 		}

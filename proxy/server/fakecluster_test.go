@@ -121,6 +121,9 @@ func (c *fakeCluster) setLeader(topic string, partition, leader int32) {
 func (c *fakeCluster) View() *proxy.View {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if paused := c.reads.lag.unconfirmed; paused != nil {
+		return paused
+	}
 	v := c.view
 	if c.next != nil {
 		c.view, c.next = c.next, nil

@@ -269,7 +269,9 @@ func (m *Monitor) publishLoop(ctx context.Context) {
 			m.logContact(old.View, s.View)
 			m.views.published.Set(s)
 		}
-		m.suspension.notePublished(confirmed)
+		if m.suspension.notePublished(confirmed) {
+			m.views.published.Set(s) // wakes the requests that wait for the confirmation
+		}
 		if !s.expires.IsZero() {
 			expiry.Reset(time.Until(s.expires) + time.Millisecond)
 		}

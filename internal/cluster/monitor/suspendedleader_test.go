@@ -1,11 +1,13 @@
 package monitor_test
 
 import (
+	"context"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
 )
@@ -46,6 +48,26 @@ func TestSuspendedLeaderIsConfirmedFirst(t *testing.T) {
 		r.Until("the leader is confirmed", ours)
 		if now := lead.Node.Group(clustertest.TopicGroup(topic, 0)).Raft().LastIndex(); now <= index {
 			t.Errorf("nothing was committed to confirm it: last index %d, before %d", now, index)
+		}
+	})
+}
+
+// Requests wait for the confirmation, which changes nothing else in the view.
+func TestConfirmationAfterASuspensionWakesRequests(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r, _, lead, suspend := suspendable(t)
+		<-time.After(time.Minute) // in simulated time, until the view has settled
+		suspend()
+
+		ctx, cancel := context.WithTimeout(r.Ctx(), 2*time.Second)
+		defer cancel()
+		confirmed := func(*proxy.View) bool {
+			v := lead.Cluster.View()
+			return v.Leads(v.Topics["t"], 0)
+		}
+		if !watch.Until(ctx, lead.Cluster.Changed, confirmed) {
+			t.Error("no change has followed the confirmation")
 		}
 	})
 }

@@ -73,7 +73,10 @@ func (g *suspendGuard) leadershipConfirmed() bool {
 // confirmedCount is read before a view is built, and passed to notePublished afterwards.
 func (g *suspendGuard) confirmedCount() uint64 { return g.confirmed.Load() }
 
-func (g *suspendGuard) notePublished(confirmed uint64) { g.published.Store(confirmed) }
+// notePublished reports whether a further suspension is over with this view.
+func (g *suspendGuard) notePublished(confirmed uint64) bool {
+	return g.published.Swap(confirmed) != confirmed
+}
 
 // run checks the clock until ctx ends. confirm blocks until every earlier leadership is confirmed or lost, slept logs a
 // suspension, and shown triggers a new Metadata view.
