@@ -79,6 +79,29 @@ func TestConsumerAmongReservedOffsetsSkipsNothing(t *testing.T) {
 	}
 }
 
+// A broker needs a while for a gap. Readers of tables wait for the offset before the log end, which must not be a filler meanwhile.
+func TestLogEndPassesAGapOnlyWithItsRecord(t *testing.T) {
+	f := withReservedOffsets(t)
+	f.reserve(proxy.Reserved{End: reservedEnd, GapLength: reservedEnd - 1})
+	c := f.dial()
+	req := &kmsg.ListOffsetsRequest{ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{{Topic: "orders",
+		Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: latestTimestamp}}}}}
+
+	for _, step := range []struct {
+		batch []byte
+		end   int64
+	}{
+		{kafkawire.AppendGapFiller(nil, 100, applierProducer, 0, 1), 1},
+		{kafkawire.AppendGapFiller(nil, reservedEnd-101, applierProducer, 0, 101), 1},
+		{wiretest.WithProducer(batchOf("new"), applierProducer, 0, reservedEnd), reservedEnd + 1},
+	} {
+		f.appendBehind("orders", step.batch)
+		if got := do[*kmsg.ListOffsetsResponse](c, 6, req).Topics[0].Partitions[0]; got.ErrorCode != 0 || got.Offset != step.end {
+			t.Errorf("%+v, want the offset %d", got, step.end)
+		}
+	}
+}
+
 func TestConsumerPassesALongGapInOneFetch(t *testing.T) {
 	f := withReservedOffsets(t)
 	f.reserve(proxy.Reserved{End: reservedEnd, GapLength: reservedEnd - 1})

@@ -69,6 +69,7 @@ func (s *Server) listOffsets(r *client.Request, req *kmsg.ListOffsetsRequest) (k
 		return resp.ListOffsetsResponse, nil
 	}
 	s.correctSearches(r, req, got)
+	hideUnfinishedGaps(r, req, got)
 	for _, t := range got.Topics {
 		for _, p := range t.Partitions {
 			p.LeaderEpoch = -1
