@@ -113,3 +113,15 @@ func shutdownFS(f *os.File) error {
 	}
 	return nil
 }
+
+// WithoutStore makes a backup to a directory stall during f, so that it knows nothing of what f writes.
+func WithoutStore(t *testing.T, store string, f func()) {
+	t.Helper()
+	if err := errors.Join(os.Rename(store, store+".away"), os.WriteFile(store, nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	f()
+	if err := errors.Join(os.Remove(store), os.Rename(store+".away", store)); err != nil {
+		t.Fatal(err)
+	}
+}

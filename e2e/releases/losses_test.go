@@ -117,7 +117,7 @@ func (l *losses) recoverSurvivor(writeLost func()) {
 
 func (l *losses) restoreDeletedTopic(writeLost func()) {
 	l.takePoint()
-	l.withoutStore(func() {
+	harness.WithoutStore(l.t, l.store, func() {
 		writeLost()
 		l.deleteTopic()
 	})
@@ -135,7 +135,7 @@ func (l *losses) restoreEarlierPoint(writeLost func()) {
 
 func (l *losses) restoreLostSite(writeLost func()) {
 	l.takePoint()
-	l.withoutStore(func() {
+	harness.WithoutStore(l.t, l.store, func() {
 		writeLost()
 		l.cluster.Lose(l.cluster.Node(1))
 	})
@@ -145,15 +145,6 @@ func (l *losses) restoreLostSite(writeLost func()) {
 }
 
 func (l *losses) takePoint() { l.cluster.Node(1).Must(l.t, "backup", "now") }
-
-// withoutStore makes the backup stall during f, so that it knows nothing of what f writes.
-func (l *losses) withoutStore(f func()) {
-	check(l.t, os.Rename(l.store, l.store+".away"))
-	check(l.t, os.WriteFile(l.store, nil, 0o600))
-	f()
-	check(l.t, os.Remove(l.store))
-	check(l.t, os.Rename(l.store+".away", l.store))
-}
 
 // wantLost fails the test if the cluster still has a value, because the consumers then had nothing to skip.
 func (l *losses) wantLost(value string) {

@@ -50,6 +50,7 @@ type run struct {
 	cluster *harness.Cluster // nil for the plain broker
 	broker  *harness.Broker  // the one that survives
 	addr    string           // of the first machine, for clients
+	store   string           // of the backup
 	launch  *launcher
 
 	producers []*application
@@ -88,8 +89,9 @@ func newRun(t *testing.T, w way, p programs) *run {
 func (r *run) startCluster(dir string) {
 	var settings []string
 	if r.backup {
-		// Only the test takes restore points, and no running producer creates a lost topic again.
-		settings = []string{"backup.to=" + r.t.TempDir(), "backup.key_file=none", "backup.interval=1h", "topics.auto_create_topics_enable=false"}
+		// The test asks for its restore point, and no running producer creates a lost topic again.
+		r.store = r.t.TempDir()
+		settings = []string{"backup.to=" + r.store, "backup.key_file=none", "backup.interval=1h", "topics.auto_create_topics_enable=false"}
 	}
 	r.cluster = harness.NewClusterWith(r.t, harness.ClusterOpts{Dir: dir, Begin: r.machines, Embedded: true,
 		Prepare: func(_ *testing.T, n *harness.Node) {

@@ -12,11 +12,23 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"lockstep/e2e/harness"
 )
 
-// restartBroker is the control.
+// restartBroker is the control. No transaction is prepared at the kill, because Kafka 4.3.1 may then skip its markers while it starts.
 func (r *run) restartBroker() {
+	r.stop(r.workers[0]...)
+	harness.WaitFor(r.t, "the markers of the decided transactions", patience, func(ctx context.Context) error {
+		req := &kmsg.ListTransactionsRequest{StateFilters: []string{"PrepareCommit", "PrepareAbort"}}
+		resp, err := harness.RawCall[*kmsg.ListTransactionsResponse](ctx, r.addr, req)
+		if err == nil && (resp.ErrorCode != 0 || len(resp.TransactionStates) > 0) {
+			return fmt.Errorf("the broker lists %+v", resp)
+		}
+		return err
+	})
+
 	r.broker.Kill9(r.t)
 	r.endDisaster()
 	r.broker.Restart(r.t)
@@ -32,12 +44,13 @@ func (r *run) recoverSurvivor() {
 
 // restoreTopics follows docs/operating/deleted-topic.md for every topic.
 func (r *run) restoreTopics() {
-	r.takeLastPoint()
-	r.stopReaders()
 	topics := slices.Sorted(maps.Keys(partitionCounts))
-	for _, topic := range topics {
-		check(r.t, harness.DeleteTopic(r.t.Context(), r.addr, topic))
-	}
+	r.afterLastPoint(func() {
+		r.stopReaders()
+		for _, topic := range topics {
+			check(r.t, harness.DeleteTopic(r.t.Context(), r.addr, topic))
+		}
+	})
 	r.times.lostAt = time.Now()
 
 	for _, topic := range topics {
@@ -48,8 +61,7 @@ func (r *run) restoreTopics() {
 
 // restoreSite follows "Restore a lost site" of docs/operating/restore.md.
 func (r *run) restoreSite() {
-	r.takeLastPoint()
-	r.cluster.Lose(r.node())
+	r.afterLastPoint(func() { r.cluster.Lose(r.node()) })
 	r.endDisaster()
 
 	r.cluster.RestartNode(1)
@@ -156,11 +168,15 @@ func (r *run) loseNodes() {
 	r.endDisaster()
 }
 
-// takeLastPoint takes a restore point under load, and lets the applications go on beyond it.
-func (r *run) takeLastPoint() {
+// afterLastPoint takes a restore point under load, and lets the applications go on beyond it until the disaster. The store is away
+// meanwhile, because the node may take one more point than it was asked for.
+func (r *run) afterLastPoint(disaster func()) {
 	r.times.safeAt = time.Now()
 	r.node().Must(r.t, "backup", "now")
-	r.consumeLostRecords()
+	harness.WithoutStore(r.t, r.store, func() {
+		r.consumeLostRecords()
+		disaster()
+	})
 }
 
 func (r *run) stopReaders() {
