@@ -13,12 +13,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"sync"
 
 	"lockstep/internal/sys/durable"
 	"lockstep/internal/sys/finding"
+	"lockstep/internal/sys/smallfile"
 	"lockstep/internal/sys/watch"
 )
 
@@ -60,7 +60,7 @@ var ErrLeft = errors.New("this node has left its cluster")
 func Read(dataDir string) (State, error) { return readFile(filepath.Join(dataDir, FileName)) }
 
 func readFile(path string) (State, error) {
-	raw, err := os.ReadFile(path)
+	raw, err := smallfile.Read(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return State{Stage: Open}, nil
 	}

@@ -70,6 +70,17 @@ func TestDamagedFileKeepsTheNodeFromStarting(t *testing.T) {
 	}
 }
 
+func TestLargeFileIsNotReadWhole(t *testing.T) {
+	dir := t.TempDir()
+	padded := `{"stage":"closed","kept":1}` + strings.Repeat(" ", 5<<20)
+	if err := os.WriteFile(filepath.Join(dir, FileName), []byte(padded), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Read(dir); err == nil || !strings.Contains(err.Error(), FileName+" is larger than 4 MiB") {
+		t.Error(err)
+	}
+}
+
 func FuzzDecode(f *testing.F) {
 	f.Add([]byte(`{"stage":"closed","kept":1,"admins":{"2":"https://kafka-2.example:7501"}}`))
 	f.Add([]byte(`{"stage":"open","kept":1}`))

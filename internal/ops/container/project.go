@@ -149,9 +149,17 @@ func withDotEnv(o *cli.ProjectOptions) error {
 	return cli.WithDotEnv(o)
 }
 
-// loadModel checks the size of the project's files, and of the services' env_file, before Compose's library reads them whole.
+// loadModel checks the size of the project's files, of those that they refer to, and of the services' env_file,
+// before Compose's library reads them whole.
 func loadModel(ctx context.Context, o *cli.ProjectOptions) (*types.Project, error) {
 	if err := smallfile.Check(o.ConfigPaths...); err != nil {
+		return nil, err
+	}
+	dir, err := o.GetWorkingDir()
+	if err != nil {
+		return nil, err
+	}
+	if err := cli.WithLoadOptions(limitReferences(dir, o.ConfigPaths))(o); err != nil {
 		return nil, err
 	}
 	model, err := o.LoadProject(ctx)

@@ -284,6 +284,20 @@ func TestStepsForContainersRunAsPrinted(t *testing.T) {
 	}
 }
 
+func TestLargeFilesOfIncludeAndExtendsAreRefused(t *testing.T) {
+	for _, inner := range []string{"include: [large.yaml]\n", "services: {other: {extends: {file: large.yaml, service: base}}}\n"} {
+		s := newComposeSite(t, "include: [parts/inner.yaml]\n"+shopCompose)
+		dir := filepath.Join(filepath.Dir(s.Source.File), "parts")
+		if err := os.Mkdir(dir, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		write(t, filepath.Join(dir, "inner.yaml"), inner)
+		write(t, filepath.Join(dir, "large.yaml"), "services: {base: {image: shop}}\n"+strings.Repeat("# a comment\n", 400_000))
+
+		wantError(t, s.try(), "large.yaml is larger than 4 MiB")
+	}
+}
+
 func TestLargeFilesOfAProjectAreRefused(t *testing.T) {
 	for _, name := range []string{".env", "web.env"} {
 		s := newComposeSite(t, strings.Replace(shopCompose, "image: shop,", "image: shop, env_file: web.env,", 1))
