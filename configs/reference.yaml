@@ -599,7 +599,8 @@ admin:
   token_file: ""
 
   # Allows every request without a token or a certificate on an address other than
-  # loopback. Use this only in a closed network.
+  # loopback. Use this only in a closed network. It has no effect if Kafka clients log
+  # in, or if the brokers have an authorizer.
   insecure: false
 
   # PEM files that make the admin port use HTTPS instead of plain HTTP. Commands then

@@ -64,6 +64,11 @@ func (c Config) validateAdmin(p *problems) {
 	}
 }
 
+// ClientsLogIn reports whether the node or its broker asks Kafka clients for a login or a certificate.
+func (c Config) ClientsLogIn() bool {
+	return c.Broker.MayRefuseClients() || c.SSL.ClientAuth == ClientAuthRequired
+}
+
 // HasLogin reports whether the admin port asks for a token or a certificate.
 func (a Admin) HasLogin() bool { return a.TokenFile != "" || a.TLS.CAFile != "" }
 

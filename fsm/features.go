@@ -46,7 +46,7 @@ import (
 //	   the catalog keeps the log end offsets of deleted topics, and the restore point of a restored topic;
 //	   a cluster of one adopts a quarantined topic again
 //	15 a gap in the offsets is reserved until a batch follows it;
-//	   producer ids follow the clock
+//	   producer ids follow the clock; the catalog keeps the members' bans
 const FeatureLevel = 15
 
 // MinServingLevel is the feature level of the previous release, 1.4.0. A node serves no client and changes nothing but the

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"path/filepath"
 	"syscall"
 	"testing"
 
@@ -39,7 +40,10 @@ func TestBrokerWithoutAuthorizer(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: three nodes in real time")
 	}
-	c := startInCluster(t, weakbroker.LaxAuthorizer)
+	token := filepath.Join(t.TempDir(), "token")
+	writeFile(t, token, []byte("0123456789abcdef"))
+	c := startConfigured(t, 0, func(cfg *configs.Config) { cfg.Admin.TokenFile = token }, weakbroker.LaxAuthorizer)
+	c.login = []string{"--token-file", token}
 	c.awaitOutput(3, statusCommand, []string{"--output", "json"}, 0, `"authorizer": ?"required"`)
 	c.createTopic(1, "payroll", 3)
 	deletion := &kmsg.DeleteTopicsRequest{Version: 1, TopicNames: []string{"payroll"}, TimeoutMillis: 30_000}

@@ -40,6 +40,7 @@ type inCluster struct {
 	ctx   context.Context
 	nodes map[int32]*testNode
 	weak  []weakbroker.Weakness
+	login []string // the flags with which differs logs in
 }
 
 // startInCluster starts three nodes before brokers that have these weaknesses.

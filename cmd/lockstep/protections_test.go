@@ -9,6 +9,8 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/sys/watch"
+	"lockstep/internal/testkit/testcert"
+	"lockstep/internal/testkit/weakbroker"
 )
 
 // Only node 3 has the setting, as if the others had been added with files that were written by hand.
@@ -38,4 +40,30 @@ func TestNodesFollowTheBrokersOffsetsRetention(t *testing.T) {
 			}
 		}
 	}
+}
+
+// Node 3 is a witness, so it learns of the authorizer from the catalog.
+func TestAdminPortWithoutATokenIsClosedBehindACLs(t *testing.T) {
+	c := startConfigured(t, 3, func(*configs.Config) {}, weakbroker.LaxAuthorizer)
+	for id := range c.nodes {
+		c.awaitOutput(id, topicsCommand, nil, exitFailed, "has no token", "admin.token_file")
+		c.awaitOutput(id, statusCommand, []string{"--ready"}, 0)
+	}
+}
+
+// The brokers have no authorizer, and the witness has no setting that tells of the clients' certificates.
+func TestWitnessKeepsItsAdminPortClosedWhileAlone(t *testing.T) {
+	ca := testcert.NewCA(t, "clients")
+	cert := ca.Issue(t, "node")
+	c := startConfigured(t, 3, func(cfg *configs.Config) {
+		if !cfg.Node.Witness {
+			cfg.Listeners[0].Name, cfg.AdvertisedListeners[0].Name = "SSL", "SSL"
+			cfg.SSL = configs.SSL{CertFile: cert.CertFile, KeyFile: cert.KeyFile, CAFile: ca.CertFile, ClientAuth: configs.ClientAuthRequired}
+		}
+	})
+	c.awaitOutput(3, topicsCommand, nil, exitFailed, "has no token")
+
+	c.stop(1)
+	c.stop(2)
+	c.prints(3, topicsCommand, nil, exitFailed, "has no token")
 }

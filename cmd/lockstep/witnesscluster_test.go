@@ -19,6 +19,7 @@ import (
 // differs runs a command against a node. It returns nil if the command ends with that code, and its
 // output or its error matches every pattern.
 func (c *inCluster) differs(id int32, command func() *cobra.Command, args []string, code int, patterns ...string) error {
+	args = slices.Concat(args, c.login)
 	out, got, err := runCommand(command(), append(args, "--admin", c.nodes[id].cfg.Admin.Listen)...)
 	if err != nil {
 		out += err.Error()

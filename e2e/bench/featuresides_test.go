@@ -107,7 +107,7 @@ func (s *featureSide) Doctor() int {
 }
 
 func (s *featureSide) Page(path string) string {
-	page, err := get(s.b.t.Context(), s.Cluster.Node(1).AdminURL()+path)
+	page, err := get(s.b.t.Context(), s.Cluster.Node(1), path)
 	s.b.must(err)
 	return string(page)
 }

@@ -112,7 +112,7 @@ func (m *meter) readCounters() map[string]float64 {
 	counters := map[string]float64{report.BrokerRequests: requests, report.CompilerCPU: compilerSeconds(jvms),
 		report.Written: harness.Used(append(jvms, m.side.proxies()...)).Written}
 	for _, n := range m.side.nodes() {
-		text, err := get(m.b.t.Context(), n.AdminURL()+"/metrics")
+		text, err := get(m.b.t.Context(), n, "/metrics")
 		m.b.must(err)
 		for line := range strings.Lines(string(text)) {
 			if f := strings.Fields(line); len(f) == 2 {
@@ -199,14 +199,16 @@ func busySeconds() (s float64) {
 	return s
 }
 
-func get(ctx context.Context, url string) ([]byte, error) {
+func get(ctx context.Context, n *harness.Node, path string) ([]byte, error) {
+	url, client := n.AdminURL()+path, n.AdminClient()
+	client.Timeout = 0 // a profile takes longer
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return nil, err
 	}
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := client.Do(req)
 	if err != nil {
 		return nil, err
 	}
@@ -241,7 +243,7 @@ func (b *bench) profile(ctx context.Context, s *side, d time.Duration) (wait fun
 	for _, n := range s.nodes() {
 		path := filepath.Join(b.dir, fmt.Sprintf("%s.node%d.pprof", b.profiles, n.ID))
 		wg.Go(func() {
-			profile, err := get(ctx, fmt.Sprintf("%s/profile?seconds=%g", n.AdminURL(), min(d.Seconds(), 60)))
+			profile, err := get(ctx, n, fmt.Sprintf("/profile?seconds=%g", min(d.Seconds(), 60)))
 			if err == nil {
 				err = os.WriteFile(path, profile, 0o644)
 			}

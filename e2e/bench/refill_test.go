@@ -156,7 +156,7 @@ func secondsLeft(ctx context.Context, n *harness.Node) float64 {
 			}
 		}
 	}
-	body, _ := get(ctx, n.AdminURL()+"/status") // the body counts, whatever the code
+	body, _ := get(ctx, n, "/status") // the body counts, whatever the code
 	if json.Unmarshal(body, &status) != nil {
 		return 0
 	}

@@ -68,7 +68,7 @@ func (b *bench) trace(s *side, row report.Row, title string) stages.Column {
 		var all errgroup.Group
 		for i, n := range s.nodes() {
 			all.Go(func() (err error) {
-				traces[i], err = get(ctx, fmt.Sprintf("%s/trace?seconds=%g", n.AdminURL(), d.Seconds()))
+				traces[i], err = get(ctx, n, fmt.Sprintf("/trace?seconds=%g", d.Seconds()))
 				return err
 			})
 		}

@@ -241,6 +241,7 @@ func (n *Node) StartProxy(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer out.Close()
+	n.addTokenIfProtected(t)
 	args := append(slices.Clone(n.Through), n.Bin, "serve", "--config", n.ConfFile())
 	for _, set := range n.Settings {
 		args = append(args, "--set", set)

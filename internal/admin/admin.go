@@ -50,6 +50,9 @@ type Config struct {
 
 	// Insecure allows every request without token and certificate although Listen is not loopback.
 	Insecure bool
+	// Protected reports whether the cluster has logins or an authorizer. A port without a token and a CA then serves only
+	// openRoutes, also on loopback or with Insecure. nil means never.
+	Protected func() bool
 
 	// Log returns the newest lines of the process's log.
 	Log func() []byte

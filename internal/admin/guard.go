@@ -17,7 +17,10 @@ import (
 var (
 	errWebPage = errors.New("requests from web pages are refused")
 	errNoToken = errors.New("this is refused, because the admin port is not on loopback: set admin.token_file, or admin.tls with ca_file, on the node")
-	errHost    = errors.New("refused: the request names a host other than this node; ask by address (127.0.0.1) or as localhost")
+	errBypass  = errors.New("this is refused, because Kafka clients need a login or an ACL, and the admin port has no token: " +
+		"make one with openssl rand -hex 32, save it in a file that only the node's user may read, name that file in admin.token_file " +
+		"on all nodes, remove admin.insecure, and restart the nodes one at a time")
+	errHost = errors.New("refused: the request names a host other than this node; ask by address (127.0.0.1) or as localhost")
 )
 
 // How to log in, for the text of a refusal. The commands of 1.4.0 send the token with few requests, whatever their flags.
@@ -94,21 +97,34 @@ func (s *Server) onLoopback() bool {
 // hasCredentials reports whether the port has a token or a CA by which clients can log in.
 func (s *Server) hasCredentials() bool { return s.cfg.Token != "" || s.cfg.Certificates }
 
+// mayLackCredentials reports whether the port is on loopback, or was opened on purpose.
+func (s *Server) mayLackCredentials() bool { return s.onLoopback() || s.cfg.Insecure }
+
+func (s *Server) isProtected() bool { return s.cfg.Protected != nil && s.cfg.Protected() }
+
 // isAuthorized reports whether a request may read and change everything. Either the token or a client certificate is enough.
 func (s *Server) isAuthorized(r *http.Request) bool {
 	switch {
 	case !s.hasCredentials():
-		return s.onLoopback() || s.cfg.Insecure
+		return s.mayLackCredentials() && !s.isProtected()
 	case s.cfg.Token != "" && hasToken(r, s.cfg.Token):
 		return true
 	}
 	return s.cfg.Certificates && hasCertificate(r)
 }
 
+// missingCredentials explains a refusal by a port without a token and a CA.
+func (s *Server) missingCredentials() error {
+	if s.mayLackCredentials() {
+		return errBypass
+	}
+	return errNoToken
+}
+
 // refuse responds to a request that is not authorized, and says how to log in.
 func (s *Server) refuse(w http.ResponseWriter, r *http.Request) {
 	if !s.hasCredentials() {
-		writeError(w, http.StatusForbidden, errNoToken)
+		writeError(w, http.StatusForbidden, s.missingCredentials())
 		return
 	}
 

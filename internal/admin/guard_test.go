@@ -15,6 +15,7 @@ import (
 func TestGuard(t *testing.T) {
 	const token = "0123456789abcdef-secret"
 	bearer := func(v string) map[string]string { return map[string]string{"Authorization": v} }
+	protected := func() bool { return true }
 	tests := []struct {
 		name   string
 		cfg    Config
@@ -53,6 +54,9 @@ func TestGuard(t *testing.T) {
 		{"certificates or token, a page", Config{Listen: "0.0.0.0:1", Token: token, Certificates: true}, "POST", "node-1:1",
 			map[string]string{"Origin": "https://node-1:1", "Authorization": "Bearer " + token}, 403},
 		{"open and insecure", Config{Listen: "0.0.0.0:1", Insecure: true}, "POST", "node-1:1", nil, 200},
+		{"insecure, clients log in", Config{Listen: "0.0.0.0:1", Insecure: true, Protected: protected}, "GET", "node-1:1", nil, 403},
+		{"loopback, clients log in", Config{Listen: "127.0.0.1:1", Protected: protected}, "GET", "127.0.0.1:1", nil, 403},
+		{"token right, clients log in", Config{Listen: "127.0.0.1:1", Token: token, Protected: protected}, "POST", "127.0.0.1:1", bearer("Bearer " + token), 200},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {

@@ -16,7 +16,7 @@ func (s *Server) loginDocument(r *http.Request) g.Node {
 		g.If(s.cfg.Token != "", tokenForm(r.Header.Get("Authorization") != "")),
 		g.If(s.cfg.Certificates, h.P(h.Class("soft"), g.Text("To log in with a certificate, import one into your browser that is "+
 			"signed by a CA in this node's admin.tls.ca_file, and load this page again."))),
-		g.If(!s.hasCredentials(), h.P(h.Class("soft"), g.Text(errNoToken.Error()))))
+		g.If(!s.hasCredentials(), h.P(h.Class("soft"), g.Text(s.missingCredentials().Error()))))
 	stale := staleNotices(s.cfg.Self, "Lockstep", time.Now())
 
 	return h.Doctype(h.HTML(h.Lang("en"), documentHead("Lockstep"), pageBody(s.cfg.Version, top, g.Group{stale, login})))

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"lockstep/fsm"
 	"lockstep/internal/admin"
 	"lockstep/internal/admin/inventory"
 	"lockstep/internal/node/parts"
@@ -32,6 +33,21 @@ func (p *adminPort) Open() error {
 func (p *adminPort) Close() error {
 	defer p.inventory.Close()
 	return p.server.Close()
+}
+
+// isProtected reports whether Kafka clients need a login or an ACL. The catalog knows that of the other members, also on a witness.
+// A copy of the catalog that is too old to know it has no topic or group from after the protection began.
+func (c *core) isProtected() (protected bool) {
+	c.raft.Catalog().Read(func(g *fsm.Group) {
+		protected = g.Catalog.Authorizer != fsm.AuthorizerNone || g.Catalog.Defaults.Bans&fsm.BanAdminWithoutLogin != 0
+	})
+	return protected || c.cfg.ClientsLogIn()
+}
+
+// isProtected also counts the local broker's authorizer, which the catalog may not know yet.
+func (n *Node) isProtected() bool {
+	has := n.broker.auth.authorizer.Get().Has
+	return has != nil && *has || n.core.isProtected()
 }
 
 func (n *Node) inventoryConfig() inventory.Config {

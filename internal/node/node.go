@@ -193,6 +193,7 @@ func (n *Node) newAdmin() (*adminPort, error) {
 	if err != nil {
 		return nil, err
 	}
+	cfg.Protected = n.isProtected
 	cfg.Gaps = n.applier.Replicas().Gaps
 	cfg.CompareKeys = n.replicas.rebuilder.CompareKeys
 	cfg.KeepsDeletedRecords = n.broker.keepsDeletedRecords
@@ -235,7 +236,7 @@ func (c *core) adminConfig() (admin.Config, error) {
 	}
 	return admin.Config{Listen: cfg.Listen, Network: c.program.network, Token: token, TLS: secure, Certificates: cfg.TLS.CAFile != "", Insecure: cfg.Insecure,
 		MaxConnections: c.cfg.ShareFiles(openFiles()).Admin, Self: c.cfg.Node.ID, Version: c.program.version, Logger: c.log.Named("admin"),
-		Log: c.program.output.Recent, Metrics: metrics}, nil
+		Log: c.program.output.Recent, Metrics: metrics, Protected: c.isProtected}, nil
 }
 
 // brokerCheck implements raftnode.LocalBroker.

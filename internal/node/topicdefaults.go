@@ -27,6 +27,7 @@ func newTopicDefaults(cfg configs.Config, b *localBroker, n *raftnode.Node, log 
 	return exchangeDefaults(topicdefaults.New, n, log, topicdefaults.Config{
 		Self:             cfg.Node.ID,
 		DisablesDeletion: !cfg.Topics.DeleteTopicEnable,
+		HasLogins:        cfg.ClientsLogIn(),
 		OffsetsRetention: cfg.Groups.OffsetsRetention,
 		Ask:              b.TopicDefaults,
 		AskDynamic:       b.DynamicDefaults,
@@ -59,6 +60,11 @@ func (c catalogDefaults) Current(ctx context.Context) error {
 }
 
 func (c catalogDefaults) Leads() bool { return c.n.raft.Catalog().Leading.Get() != nil }
+
+func (c catalogDefaults) KeepsBans() (keeps bool) {
+	c.n.raft.Catalog().Read(func(g *fsm.Group) { keeps = g.Catalog.FeatureLevel >= fsm.BansLevel })
+	return keeps
+}
 
 func (c catalogDefaults) Replace(ctx context.Context, d fsm.Defaults) error {
 	r, err := c.n.parts.Requests.Submit(ctx, fsm.CatalogGroup, fsm.KindReplaceDefaults, fsm.ReplaceDefaults{Defaults: d})

@@ -29,6 +29,8 @@ type Catalog interface {
 	// Current blocks until Read reflects all earlier commits.
 	Current(ctx context.Context) error
 	Leads() bool
+	// KeepsBans reports whether every member's build can read fsm.Defaults.Bans.
+	KeepsBans() bool
 	// Replace commits new defaults, or fails with ErrStale.
 	Replace(ctx context.Context, d fsm.Defaults) error
 }
@@ -84,7 +86,8 @@ func (d *Defaults) catalogLoop(ctx context.Context) {
 	d.mu.Unlock()
 	d.publish()
 	for {
-		_, changed := d.readCatalog()
+		kept, changed := d.readCatalog()
+		d.addOwnBans(ctx, kept)
 		if d.cfg.Catalog.Leads() && d.State().Complete {
 			d.record(ctx)
 		}
@@ -105,7 +108,7 @@ func (d *Defaults) record(ctx context.Context) {
 	k := d.knowledge(members, brokers)
 	d.mu.Unlock()
 	next := k.next()
-	if next.TakenOver == k.kept.TakenOver && maps.Equal(next.InForce, k.kept.InForce) {
+	if next.TakenOver == k.kept.TakenOver && next.Bans == k.kept.Bans && maps.Equal(next.InForce, k.kept.InForce) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)

@@ -36,12 +36,13 @@ type cluster struct {
 	files   map[int32]map[string]string
 	dynamic map[int32]map[string]string
 	refuses int32
+	forbids int32 // the node that forbids the deletion of topics when it next starts
 }
 
 func newCluster(t *testing.T, witness int32, files ...string) *cluster {
 	c := &cluster{t: t, witness: witness, catalog: fsm.NewGroup(fsm.CatalogGroup), nodes: map[int32]*Defaults{},
 		files: map[int32]map[string]string{}, dynamic: map[int32]map[string]string{}}
-	c.apply(fsm.KindRaiseFeatureLevel, fsm.RaiseFeatureLevel{Level: fsm.MinServingLevel, Seed: 1})
+	c.apply(fsm.KindRaiseFeatureLevel, fsm.RaiseFeatureLevel{Level: fsm.FeatureLevel, Seed: 1})
 	for i, value := range files {
 		c.files[int32(i+1)], c.dynamic[int32(i+1)] = map[string]string{retention: value}, map[string]string{}
 	}
@@ -80,6 +81,7 @@ func (c catalogOf) Read() (fsm.Defaults, <-chan struct{}) {
 }
 func (c catalogOf) Current(context.Context) error { return nil }
 func (c catalogOf) Leads() bool                   { return c.self == 1 }
+func (c catalogOf) KeepsBans() bool               { return true }
 func (c catalogOf) Replace(_ context.Context, d fsm.Defaults) error {
 	if c.apply(fsm.KindReplaceDefaults, fsm.ReplaceDefaults{Defaults: d}).Verdict != fsm.Done {
 		return ErrStale
@@ -114,6 +116,7 @@ func (c *cluster) start(ids ...int32) {
 
 func (c *cluster) withBroker(cfg Config) Config {
 	id := cfg.Self
+	cfg.DisablesDeletion = id == c.forbids
 	cfg.Catalog, cfg.Witness = catalogOf{c, id}, func() int32 { return c.witness }
 	cfg.RefusedCodecs, cfg.Up = func() []string { return nil }, func() (bool, <-chan struct{}) { return true, nil }
 	cfg.AskDynamic = func(context.Context) (has map[string]string, _ error) {

@@ -136,6 +136,7 @@ func (k knowledge) majority(is func(node int32) bool) bool { return quorum.Inclu
 func (k knowledge) next() fsm.Defaults {
 	next, reported := k.kept, k.reported()
 	next.InForce = k.inherited()
+	next.Bans = k.remainingBans()
 	for _, name := range safetyCritical {
 		if value, ok := reported[name]; ok {
 			next.InForce[name] = value

@@ -1,8 +1,6 @@
 package topicdefaults
 
 import (
-	"context"
-	"fmt"
 	"maps"
 	"math"
 	"strconv"
@@ -10,11 +8,13 @@ import (
 	"time"
 
 	"lockstep/internal/kafkaconfig/synonyms"
-	"lockstep/internal/sys/watch"
 )
 
-// refusedCodecs is the key of a pseudo-entry in the settings that nodes exchange. It is not a topic config.
-const refusedCodecs = "lockstep.refused.codecs"
+// The keys of pseudo-entries in the settings that nodes exchange. They are not topic configs.
+const (
+	refusedCodecs = "lockstep.refused.codecs"
+	hasLogins     = "lockstep.logins"
+)
 
 // maxOffsetsMinutes is a century. Kafka accepts more minutes than a time.Duration can hold.
 const maxOffsetsMinutes = 100 * 365 * 24 * 60
@@ -31,24 +31,13 @@ func (d *Defaults) withNodeSettings(settings map[string]string) map[string]strin
 	if d.cfg.DisablesDeletion {
 		all[synonyms.DeletionDisabled] = "true"
 	}
+	if d.cfg.HasLogins {
+		all[hasLogins] = "true"
+	}
 	if kept := d.cfg.OffsetsRetention; kept > 0 {
 		all[synonyms.OffsetsRetention] = strconv.Itoa(int(math.Ceil(kept.Minutes())))
 	}
 	return all
-}
-
-// MayDeleteTopics reports whether clients may delete topics. After a start it waits for the other nodes' settings, because a node
-// that was added later may lack the setting that protects the topics.
-func (d *Defaults) MayDeleteTopics(ctx context.Context) (bool, error) {
-	for s := range watch.Changes(ctx, d.Changed) {
-		if s.DeletionDisabled {
-			return false, nil
-		}
-		if s.Complete {
-			return true, nil
-		}
-	}
-	return false, fmt.Errorf("this node does not know yet whether the other nodes allow topics to be deleted: %w", ctx.Err())
 }
 
 // offsetsRetention returns 0 if a broker's value is unknown, because that may be the longest.

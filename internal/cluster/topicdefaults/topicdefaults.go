@@ -69,6 +69,8 @@ type Config struct {
 	RefusedCodecs func() []string
 	// DisablesDeletion says that this node's topics.delete_topic_enable is false.
 	DisablesDeletion bool
+	// HasLogins says that this node's clients log in, by SASL or with a certificate.
+	HasLogins bool
 	// OffsetsRetention is this node's groups.offsets_retention, or 0 if the node follows the brokers.
 	OffsetsRetention time.Duration
 	// Alter changes the local broker's settings.
@@ -378,10 +380,8 @@ func (d *Defaults) publish() {
 	s := &State{Nodes: k.nodes, OffsetsRetention: k.offsetsRetention()}
 	for _, settings := range s.Nodes {
 		s.RefusedCodecs |= kafkawire.ParseCodecs(settings[refusedCodecs])
-		if settings[synonyms.DeletionDisabled] != "" {
-			s.DeletionDisabled = true
-		}
 	}
+	s.DeletionDisabled = (k.kept.Bans|k.reportedBans())&fsm.BanTopicDeletion != 0
 	if own, ok := d.nodes[d.cfg.Self]; ok {
 		s.Own = maps.Clone(own)
 		maps.DeleteFunc(s.Own, func(name, _ string) bool { return !isSetting(name) })

@@ -41,7 +41,7 @@ func accessChecks(cfg configs.Config, set *brokerSet) (checks []Check) {
 		}
 		checks = append(checks, usersCheck(brokers, b.SASL.Username), keyFileCheck(cfg))
 	}
-	if b.MayRefuseClients() && !cfg.Admin.HasLogin() {
+	if cfg.ClientsLogIn() && !cfg.Admin.HasLogin() {
 		checks = append(checks, openAdminPortCheck(cfg.Admin.Listen))
 	}
 	return checks
@@ -50,8 +50,8 @@ func accessChecks(cfg configs.Config, set *brokerSet) (checks []Check) {
 // openAdminPortCheck is for a node whose clients must log in, while its admin port has no login.
 func openAdminPortCheck(listen string) Check {
 	return Check{"admin login", func(context.Context) []Finding {
-		return []Finding{{Severity: Warning, What: "the broker has users, and the admin port at " + listen + " needs no login",
-			Why:  "whoever reaches it can list topics and groups and change the cluster, whatever the ACLs say; on loopback, that is every local user",
+		return []Finding{{Severity: Warning, What: "Kafka clients log in, and the admin port at " + listen + " has no token",
+			Why:  "the port then serves only health checks and metrics, so lockstep status and the other commands are refused",
 			Next: "set admin.token_file on all nodes, and remove admin.insecure: docs/operating/security.md#the-admin-port"}}
 	}}
 }

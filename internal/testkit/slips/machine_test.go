@@ -83,7 +83,7 @@ func (m *machine) config() configs.Config {
 	}
 
 	sets := []string{fmt.Sprint("node.id=", m.id), "cluster.id=slips", "data_dir=" + m.dataDir(),
-		"admin.listen=" + m.address(adminPort), "admin.insecure=true", "raft.insecure=true", "raft.bootstrap_quorum=all",
+		"admin.listen=" + m.address(adminPort), "admin.token_file=" + m.r.tokenFile(), "raft.insecure=true", "raft.bootstrap_quorum=all",
 		"raft.peers=" + strings.Join(peers, ","), fmt.Sprint("raft.groups=", m.r.plan.Groups),
 		"raft.max_entry_bytes=1100KiB", "raft.segment_bytes=1100KiB"}
 	if !m.r.plan.UsersSettings {

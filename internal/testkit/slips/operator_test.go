@@ -7,6 +7,8 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -21,6 +23,15 @@ const (
 	healLimit = 3 * time.Minute
 )
 
+const adminToken = "0123456789abcdef"
+
+// tokenFile returns a new file with the admin token, which a cluster with an authorizer needs.
+func (r *round) tokenFile() string {
+	file := filepath.Join(r.t.TempDir(), "admin.token")
+	r.must(os.WriteFile(file, []byte(adminToken), 0o600))
+	return file
+}
+
 // admin sends a request to the node's admin port, and returns the body of the response.
 func (m *machine) admin(method, path string) []byte {
 	dial := func(ctx context.Context, _, address string) (net.Conn, error) { return m.host.Dial(ctx, address) }
@@ -28,6 +39,7 @@ func (m *machine) admin(method, path string) []byte {
 
 	req, err := http.NewRequestWithContext(context.Background(), method, "http://"+m.address(adminPort)+path, nil)
 	m.r.must(err)
+	req.Header.Set("Authorization", "Bearer "+adminToken)
 	resp, err := client.Do(req)
 	m.r.must(err)
 	defer resp.Body.Close()
