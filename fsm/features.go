@@ -46,7 +46,8 @@ import (
 //	   the catalog keeps the log end offsets of deleted topics, and the restore point of a restored topic;
 //	   a cluster of one adopts a quarantined topic again
 //	15 a gap in the offsets is reserved until a batch follows it;
-//	   producer ids follow the clock; the catalog keeps the members' bans
+//	   producer ids follow the clock; the catalog keeps the members' bans;
+//	   every producer may use the second transaction protocol
 const FeatureLevel = 15
 
 // MinServingLevel is the feature level of the previous release, 1.4.0. A node serves no client and changes nothing but the

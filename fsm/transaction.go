@@ -16,6 +16,9 @@ import (
 // TransactionLevel is the feature level with transactions.
 const TransactionLevel = 7
 
+// SecondProtocolLevel is the feature level from which every producer may use the second transaction protocol (KIP-890).
+const SecondProtocolLevel = 15
+
 // EndTransaction carries the coordinator's decision to a Raft group. It appends a marker to each partition where the transaction
 // has records and no marker. It is idempotent: a retry returns the same markers.
 type EndTransaction struct {

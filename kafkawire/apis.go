@@ -28,9 +28,7 @@ const (
 // (KAFKA-18659), so Kafka 4 advertises it too.
 const advertisedProduceMin = 0
 
-// served is the allow-list, sorted by key. It leaves out InitProducerId and TxnOffsetCommit 5, of transaction protocol v2
-// (KIP-890), and AddPartitionsToTxn 4, which brokers send to each other. Clients choose that protocol by a feature. A producer that
-// ran before its broker was adopted may keep it, and needs Produce 12 and EndTxn 5.
+// served is the allow-list, sorted by key. It leaves out AddPartitionsToTxn 4, which brokers send to each other.
 //
 // Metadata must reach above 11: otherwise an assertion ends librdkafka's process.
 var served = []API{
@@ -52,12 +50,12 @@ var served = []API{
 	{Key: int16(kmsg.CreateTopics), Min: 2, Max: 7, NeedsNoBroker: true},
 	{Key: int16(kmsg.DeleteTopics), Min: 1, Max: 6, NeedsNoBroker: true},
 	{Key: int16(kmsg.DeleteRecords), Min: 0, Max: 2, NeedsNoBroker: true},
-	{Key: int16(kmsg.InitProducerID), Min: 0, Max: 4, NeedsNoBroker: true},
+	{Key: int16(kmsg.InitProducerID), Min: 0, Max: 5, NeedsNoBroker: true},
 	{Key: int16(kmsg.OffsetForLeaderEpoch), Min: 2, Max: 4, NeedsNoBroker: true},
 	{Key: int16(kmsg.AddPartitionsToTxn), Min: 0, Max: 3, NeedsNoBroker: true},
 	{Key: int16(kmsg.AddOffsetsToTxn), Min: 0, Max: 4, NeedsNoBroker: true},
 	{Key: int16(kmsg.EndTxn), Min: 0, Max: 5, NeedsNoBroker: true},
-	{Key: int16(kmsg.TxnOffsetCommit), Min: 0, Max: 4, NeedsNoBroker: true},
+	{Key: int16(kmsg.TxnOffsetCommit), Min: 0, Max: 5, NeedsNoBroker: true},
 	{Key: int16(kmsg.DescribeACLs), Min: 1, Max: 3},
 	{Key: int16(kmsg.CreateACLs), Min: 1, Max: 3},
 	{Key: int16(kmsg.DeleteACLs), Min: 1, Max: 3},

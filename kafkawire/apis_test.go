@@ -9,11 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The allow-list is compared with kmsg, and with the first versions of transaction protocol v2.
+// The allow-list is compared with kmsg, and with the first version that only brokers send.
 func TestServed(t *testing.T) {
-	firstForbidden := map[kmsg.Key]int16{
-		kmsg.InitProducerID: 5, kmsg.AddPartitionsToTxn: 4, kmsg.TxnOffsetCommit: 5,
-	}
+	firstForbidden := map[kmsg.Key]int16{kmsg.AddPartitionsToTxn: 4}
 	apis := Served()
 	if !slices.IsSortedFunc(apis, func(a, b API) int { return int(a.Key) - int(b.Key) }) {
 		t.Error("not ordered by key")

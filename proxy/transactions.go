@@ -45,10 +45,10 @@ type Transactions interface {
 	// The remaining methods are called on a partition's leader.
 
 	// AppendInTransaction is Producer.Append for a transactional batch. It first verifies that the producer has an open
-	// transaction with this partition, which may block on the coordinator until the deadline or the end of ctx. Without such a
-	// transaction the code is INVALID_PRODUCER_ID_MAPPING, INVALID_PRODUCER_EPOCH or INVALID_TXN_STATE. If the coordinator does
-	// not respond, it is NOT_ENOUGH_REPLICAS.
-	AppendInTransaction(ctx context.Context, id string, topic *Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(AppendResult))
+	// transaction with this partition, or adds the partition in the second protocol. That may block on the coordinator until the
+	// deadline or the end of ctx. Without such a transaction the code is INVALID_PRODUCER_ID_MAPPING, INVALID_PRODUCER_EPOCH or
+	// INVALID_TXN_STATE. If the coordinator does not respond, it is NOT_ENOUGH_REPLICAS.
+	AppendInTransaction(ctx context.Context, in ProduceTransaction, topic *Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(AppendResult))
 	// StableOffset returns a partition's last stable offset and log end offset at one moment, as far as this node has
 	// applied its log. The stable offset is not below the log start offset.
 	StableOffset(partition TopicPartition) (stable, end int64, known bool)
@@ -62,6 +62,14 @@ type TransactionalProducer struct {
 	Producer int64
 	Epoch    int16
 	From     Origin
+}
+
+// ProduceTransaction is what a Produce request says about the transaction of its batches.
+type ProduceTransaction struct {
+	ID string // transactional.id
+	// Adds is empty in the first protocol. In the second, it has all partitions of the request that may take its batches, so that
+	// one command adds them to the transaction.
+	Adds []TopicPartition
 }
 
 // Origin identifies a client's connection, so that a delayed request on a connection that the client has abandoned can be

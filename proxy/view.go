@@ -26,6 +26,8 @@ type View struct {
 	// while this node does not know yet.
 	Transactions   bool
 	NoTransactions string
+	// SecondProtocol is set if every member serves the second transaction protocol (KIP-890).
+	SecondProtocol bool
 
 	// Starting is why this node has not finished its start, or empty. Until then the View may lack any member, topic or feature.
 	// Once it is empty, it stays so while the process runs.

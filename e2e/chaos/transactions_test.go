@@ -126,8 +126,8 @@ func (x *chaos) startTransactions() {
 	}
 	x.tx.abandon(8 * time.Second)
 	x.tx.producePlain(600 * time.Millisecond)
-	x.tx.copy("copier-static", true)
-	x.tx.copy("copier-dynamic", false)
+	x.tx.copy("copier-static-0", true)
+	x.tx.copy("copier-dynamic-1", false)
 }
 
 // transactionsNeed is what the transactions of a run must have met.

@@ -15,6 +15,7 @@ import (
 
 	"lockstep/e2e/check"
 	"lockstep/e2e/harness"
+	"lockstep/internal/testkit/wiretest"
 )
 
 // plan is what a producer does with one transaction. Every one has two halves, and between them the
@@ -62,7 +63,8 @@ func (w *writer) opts() []kgo.Opt {
 	return append(harness.ClientOpts(w.x.l.c.Bootstrap()), kgo.WithContext(w.x.alive), kgo.ClientID(w.id), kgo.Dialer(w.relay.dial),
 		kgo.TransactionalID(w.id), kgo.TransactionTimeout(w.timeout), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerLinger(0), kgo.UnknownTopicRetries(-1), kgo.MetadataMaxAge(2*time.Second),
-		kgo.ProduceRequestTimeout(time.Second), kgo.RequestTimeoutOverhead(2*time.Second), kgo.RetryTimeout(patience))
+		kgo.ProduceRequestTimeout(time.Second), kgo.RequestTimeoutOverhead(2*time.Second), kgo.RetryTimeout(patience),
+		wiretest.EitherProtocol(w.id))
 }
 
 // connect returns a client that has got the id.

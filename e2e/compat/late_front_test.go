@@ -40,6 +40,8 @@ type delayedCommit struct {
 
 // lateTry is what became of one delayed commit.
 type lateTry struct {
+	isSecondProtocol bool
+
 	before string // the transaction's state at its coordinator, just before the delivery
 	code   int16
 	err    error
@@ -203,6 +205,7 @@ func (h *delayedCommit) deliver(ctx context.Context, id string) (try lateTry) {
 		var resp kmsg.Response
 		if resp, try.err = harness.DecodeResponse(req, frame[4:]); try.err == nil {
 			try.code = resp.(*kmsg.EndTxnResponse).ErrorCode
+			try.isSecondProtocol = req.GetVersion() >= 5
 		}
 	case <-ctx.Done():
 		try.err = ctx.Err()

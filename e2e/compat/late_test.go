@@ -91,7 +91,7 @@ func lateAtKafka(t *testing.T, clients []*compatClient) {
 }
 
 // run has a client go through its transactions. Each delayed commit must have met an open
-// transaction, and have got this code.
+// transaction, and have got this code, or have been fenced by its epoch.
 func (f *lateFront) run(ctx context.Context, cl *compatClient, x transacted, fronts []string, code int16) error {
 	s := &session{cl: cl}
 	_, err := s.do(ctx, 2*featureTime, "transact", x.args(fronts)...)
@@ -100,6 +100,9 @@ func (f *lateFront) run(ctx context.Context, cl *compatClient, x transacted, fro
 	}
 	tries := f.triesOf(x.topic)
 	for i, try := range tries {
+		if try.isSecondProtocol {
+			code = kerr.ProducerFenced.Code
+		}
 		switch {
 		case try.err != nil:
 			return fmt.Errorf("delayed commit %d was not delivered: %w", i, try.err)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/e2e/harness"
 )
@@ -33,6 +34,59 @@ func TestStreamsThroughKills(t *testing.T) {
 	s.finish(s.throughKills(harness.EnvInt(t, "E2E_KILLS", 20), func() {}))
 	s.c.Verify()
 	s.c.Trusted(t.Context())
+}
+
+// TestStreamsThroughARollingUpgrade lets the instances change from the first transaction protocol to the second while they run.
+func TestStreamsThroughARollingUpgrade(t *testing.T) {
+	built := harness.LockstepBinary(t)
+	s := newKilledStreams(t, harness.NewClusterWith(t, harness.ClusterOpts{Program: harness.OlderBinary(t, harness.NinthRelease)}))
+	stopFeed := s.begin()
+	restart := func(n *harness.Node) {
+		s.inTransaction(n.ID)
+		n.StopProxy(t)
+		n.Bin = built
+		n.StartProxy(t)
+		s.c.WaitHealthy()
+		s.goesOn()
+	}
+	for _, n := range s.c.Nodes {
+		restart(n)
+	}
+	restart(s.c.Node(1)) // Java learns of a feature only on a new connection
+
+	first := s.epochs()
+	s.until(func(context.Context) error {
+		for id, epoch := range s.epochs() {
+			if was, ok := first[id]; ok && epoch < was+5 {
+				return fmt.Errorf("%s has gone only from epoch %d to %d, so its commits bump none", id, was, epoch)
+			}
+		}
+		return nil
+	})
+	s.counted(stopFeed())
+	s.c.Verify()
+}
+
+// epochs returns the producer epoch of each instance's transactional id.
+func (s *killedStreams) epochs() map[string]int16 {
+	ctx, addr := s.t.Context(), s.c.Node(s.coordinator()).KafkaAddr()
+	listed, err := harness.RawCall[*kmsg.ListTransactionsResponse](ctx, addr, new(kmsg.ListTransactionsRequest))
+	s.must(err)
+	describe := new(kmsg.DescribeTransactionsRequest)
+	for _, state := range listed.TransactionStates {
+		describe.TransactionalIDs = append(describe.TransactionalIDs, state.TransactionalID)
+	}
+	described, err := harness.RawCall[*kmsg.DescribeTransactionsResponse](ctx, addr, describe)
+	s.must(err)
+
+	epochs := make(map[string]int16)
+	for _, state := range described.TransactionStates {
+		epochs[state.TransactionalID] = state.ProducerEpoch
+	}
+	if len(epochs) != len(s.apps) {
+		s.t.Fatalf("the transactional ids are %v", epochs)
+	}
+	return epochs
 }
 
 // newKilledStreams has two instances of the classic protocol. A short session lets the other one take

@@ -22,7 +22,7 @@ type Env struct {
 	Seed     uint64 // makes the producer ids used on brokers differ from other clusters'
 
 	KeepsTimeouts bool // the feature level lets an id remember that its transaction timed out
-	HandedOver    bool // transactional producers were taken over from a broker
+	MayRaise      bool // EndTxn may bump the epoch, as in the second transaction protocol
 }
 
 // Result is the outcome of a command.

@@ -57,7 +57,7 @@ type DecideTransaction struct {
 	Requester
 	Commit bool
 	// Raises says that the response bumps the producer's epoch, as in transaction protocol V2 (KIP-890). It needs
-	// Env.HandedOver, and so WitnessLevel.
+	// Env.MayRaise.
 	Raises bool
 	Unused int64 // a new producer id, in case the epoch is exhausted
 }
@@ -196,7 +196,7 @@ func (ts *Transactions) admit(env Env, by *Requester, stages bool) (*Transaction
 		return nil, kerr.ProducerFenced
 	}
 	t.timedOut = false
-	if by.Connection == Unasked {
+	if by.isCoordinator() {
 		return t, nil
 	}
 	last := &t.requests
@@ -236,9 +236,7 @@ func (a *AddToTransaction) applyTo(env Env, ts *Transactions) Result {
 	for _, group := range a.Groups {
 		t.offsets.Add(group)
 	}
-	if a.Connection != Unasked && len(a.Partitions) > 0 && t.Handover&Interrupted == 0 {
-		t.Handover = 0 // it uses transaction protocol V1
-	}
+	t.noteProtocol(a)
 	return Result{}
 }
 
@@ -282,7 +280,7 @@ func (a *StageOffsets) applyTo(env Env, ts *Transactions) Result {
 }
 
 func (a *DecideTransaction) applyTo(env Env, ts *Transactions) Result {
-	if a.Raises && !env.HandedOver {
+	if a.Raises && !env.MayRaise {
 		return refusal(kerr.InvalidRequest)
 	}
 	t := ts.byName[a.ID]

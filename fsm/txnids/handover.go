@@ -2,15 +2,15 @@ package txnids
 
 import "github.com/twmb/franz-go/pkg/kerr"
 
-// Transactional producers keep working when Lockstep takes over their broker.
+// A producer of the second transaction protocol (KIP-890) writes without AddPartitionsToTxn, and each EndTxn bumps its epoch. A
+// producer that Lockstep takes over from a broker may be one, so it is treated as one until it adds a partition itself.
 
-// Handover flags the state of a transactional producer that started under a broker's own coordinator. The bits are stored in the
-// Raft log and in snapshots.
+// Handover flags the state of a producer of the second protocol, or of one that started under a broker's own coordinator. The bits
+// are stored in the Raft log and in snapshots.
 type Handover uint8
 
 const (
-	// AddsNothing marks a producer of transaction protocol V2 (KIP-890), which a running client may never leave: it
-	// writes without AddPartitionsToTxn, and each EndTxn bumps its epoch.
+	// AddsNothing marks a producer of the second protocol. Its epoch names one transaction, and is never restored after a timeout.
 	AddsNothing Handover = 1 << iota
 	// Interrupted marks a producer that does not know that its transaction was aborted. The error is returned on commit, the only
 	// request on which every client recovers from it.
@@ -25,9 +25,25 @@ const (
 	allHandovers = Aborted<<1 - 1
 )
 
-// Unasked is the connection id of an AddToTransaction that the coordinator makes on behalf of an AddsNothing producer.
-// No client has it.
-const Unasked = 1<<64 - 1
+// The connection ids of an AddToTransaction that the coordinator makes on behalf of a producer. No client has them.
+const (
+	// Unasked is for a request of the first protocol. It needs an AddsNothing producer, or a topic that was created again.
+	Unasked = 1<<64 - 1
+	// Implicit is for a request of the second protocol. Builds below feature level 15 would take it for a client's connection.
+	Implicit = Unasked - 1
+)
+
+func (by *Requester) isCoordinator() bool { return by.Connection >= Implicit }
+
+// noteProtocol learns a producer's protocol from what has added to its transaction.
+func (t *TransactionalID) noteProtocol(a *AddToTransaction) {
+	switch {
+	case a.Connection == Implicit:
+		t.Handover |= AddsNothing
+	case a.Connection != Unasked && len(a.Partitions) > 0 && t.Handover&Interrupted == 0:
+		t.Handover = 0
+	}
+}
 
 // AdoptTransactionalIDs adds the ids of a broker's coordinator. Known ones stay as they are.
 type AdoptTransactionalIDs struct {

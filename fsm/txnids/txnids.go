@@ -59,7 +59,7 @@ type TransactionalID struct {
 	Name string
 	ProducerEpoch
 	TimeoutMs int32
-	Handover  Handover // 0 unless its producer began with a broker's own coordinator
+	Handover  Handover // 0 for a producer of the first protocol, unless it began with a broker's own coordinator
 
 	State      TransactionState
 	Current    partlog.Transaction // or the last one; zero if there was none

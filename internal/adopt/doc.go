@@ -16,9 +16,8 @@
 // A topic that cannot be adopted at once deduplicates retries of only its newest 2,000 batches, shared equally among its
 // partitions, with at least five for each.
 //
-// Kafka 4 clients that were connected before the migration add no partitions to their transactions (KIP-890). If the broker had
-// transactional ids, the cluster therefore offers Produce v12 and EndTxn v5, and the coordinator adds the partitions. The end of
-// each such transaction raises the producer's epoch, so that a delayed batch cannot join the next one.
+// A broker does not say which transaction protocol its producers use. Each is therefore treated as one of the second protocol until
+// it adds a partition itself; see txnids.Handover.
 //
 // # Adopting from several brokers
 //

@@ -93,11 +93,16 @@ func giveProducer(r fsm.TransactionResult, done func(int64, int16, int16)) {
 
 // AddPartitions implements proxy.Transactions.
 func (c *Transactions) AddPartitions(p proxy.TransactionalProducer, partitions []proxy.TopicPartition, done func(int16)) {
-	add := txnids.AddToTransaction{Requester: requester(p), NowMs: time.Now().UnixMilli(), Partitions: make([]fsm.TP, len(partitions))}
-	for i, tp := range partitions {
-		add.Partitions[i] = fsm.TP(tp)
-	}
+	add := txnids.AddToTransaction{Requester: requester(p), NowMs: time.Now().UnixMilli(), Partitions: asTPs(partitions)}
 	c.add(&add, done)
+}
+
+func asTPs(partitions []proxy.TopicPartition) []fsm.TP {
+	all := make([]fsm.TP, len(partitions))
+	for i, tp := range partitions {
+		all[i] = fsm.TP(tp)
+	}
+	return all
 }
 
 // AddConsumerGroup implements proxy.Transactions.
@@ -122,11 +127,11 @@ func (c *Transactions) EndTransaction(p proxy.TransactionalProducer, commit bool
 	c.decide(&decide, func(r fsm.TransactionResult) { done(r.Code) })
 }
 
-// EndAndRaise implements proxy.Transactions. Only producers taken over from a broker use protocol V2 (KIP-890).
+// EndAndRaise implements proxy.Transactions.
 func (c *Transactions) EndAndRaise(ctx context.Context, p proxy.TransactionalProducer, commit bool, done func(int64, int16, int16)) {
 	decide := txnids.DecideTransaction{Requester: requester(p), Commit: commit}
-	code := c.unavailable() // check first: only the leader's catalog is sure to know of the takeover
-	c.read(func(g *fsm.Group, _ *txnids.Transactions) { decide.Raises = g.Catalog.Adoption.Transactional })
+	code := c.unavailable() // check first: only the leader's catalog is sure to be current
+	c.read(func(g *fsm.Group, _ *txnids.Transactions) { decide.Raises = g.Catalog.RaisesEpochs() })
 	if code == 0 && decide.Raises && decide.Exhausted() {
 		var err error
 		if decide.Unused, err = c.unusedProducer(ctx); err != nil {
@@ -189,13 +194,12 @@ func (c *Transactions) StageOffsets(p proxy.TransactionalProducer, req *kmsg.Txn
 	if req.Version >= 3 {
 		by = coordinator.Committer{MemberID: req.MemberID, Instance: req.InstanceID, Generation: req.Generation}
 	}
-	unasked := false
-	c.read(func(_ *fsm.Group, ts *txnids.Transactions) { unasked = addsNothing(ts, p.ID) })
-	if !unasked {
+	add := txnids.AddToTransaction{Requester: stage.Requester, Groups: []string{stage.Group}}
+	if add.Connection = c.connectionToAdd(p.ID, req.Version >= 5); add.Connection == 0 {
 		groups.StageTxnOffsets(by, stage, done)
 		return
 	}
-	c.addUnasked(txnids.AddToTransaction{Requester: stage.Requester, Groups: []string{stage.Group}}, func(again int16) {
+	c.addOnBehalf(add, func(again int16) {
 		if again != 0 {
 			done(again, nil)
 			return

@@ -80,11 +80,14 @@ func TestOffsetsBeginTheTransactionOfAMovedProducer(t *testing.T) {
 	})
 }
 
-func TestNoEpochIsRaisedWithoutATakeover(t *testing.T) {
+// A member of the previous release would not apply such commands as the others do.
+func TestSecondProtocolWaitsForItsFeatureLevel(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := start(t, clustertest.Running, nil)
+		r := start(t, clustertest.Running, func(c *clustertest.Config) { c.UnknownLevels = fsm.FeatureLevel - fsm.SecondProtocolLevel + 1 })
 		c := r.producer("tx", time.Hour)
+		c.secondProtocol = true
+		r.is("a batch without AddPartitionsToTxn", c.send(1), kerr.InvalidTxnState)
 		for range 2 {
 			c.write(1)
 			r.is("the commit", c.endAndRaise(true), nil)

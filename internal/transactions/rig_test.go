@@ -123,6 +123,8 @@ type client struct {
 	proxy.TransactionalProducer
 	at        *clustertest.Member
 	sequences [clustertest.Groups]int32
+
+	secondProtocol bool // it sends Produce 12 and TxnOffsetCommit 5
 }
 
 func (r *rig) producer(id string, timeout time.Duration) *client {
@@ -182,8 +184,12 @@ func (c *client) stage(offset int64) int16 {
 }
 
 func (c *client) stageUnadded(offset int64) int16 {
+	req := &kmsg.TxnOffsetCommitRequest{Group: "g", Generation: -1}
+	if c.secondProtocol {
+		req.Version = 5
+	}
 	return c.call(func(t proxy.Transactions, done func(int16)) {
-		t.StageOffsets(c.TransactionalProducer, &kmsg.TxnOffsetCommitRequest{Group: "g"}, []proxy.OffsetToCommit{{Partition: c.r.topic.At(0), Offset: offset}},
+		t.StageOffsets(c.TransactionalProducer, req, []proxy.OffsetToCommit{{Partition: c.r.topic.At(0), Offset: offset}},
 			func(code int16, each []int16) { done(slices.Max(append(each, code))) })
 	})
 }
@@ -199,7 +205,11 @@ func (c *client) batch(partition int32) []byte {
 // sendTo sends the next batch of a partition once.
 func (c *client) sendTo(m *clustertest.Member, partition int32, timeout time.Duration) int16 {
 	done := make(chan proxy.AppendResult, 1)
-	m.Cluster.Transactions.AppendInTransaction(c.r.Ctx(), c.ID, c.r.topic, partition, kafkawire.Part{Batch: c.batch(partition)}, time.Now().Add(timeout),
+	in := proxy.ProduceTransaction{ID: c.ID}
+	if c.secondProtocol {
+		in.Adds = []proxy.TopicPartition{c.r.topic.At(partition)}
+	}
+	m.Cluster.Transactions.AppendInTransaction(c.r.Ctx(), in, c.r.topic, partition, kafkawire.Part{Batch: c.batch(partition)}, time.Now().Add(timeout),
 		func(a proxy.AppendResult) { done <- a })
 	return (<-done).Code
 }

@@ -18,7 +18,8 @@ var softwareName = regexp.MustCompile(`^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9]
 // ApiVersions 0 to 4.
 //
 // The APIs of kafkawire.Served are advertised as far as every member's broker offers them, so that a client may move to
-// any node. transaction.version is 1, so that no client chooses transaction protocol v2 (KIP-890).
+// any node. Clients choose the second transaction protocol (KIP-890) by transaction.version 2. Its request versions are offered
+// even before that, because a client keeps the versions of a connection when it learns of the feature on another one.
 func apiVersions(r *request, req *kmsg.ApiVersionsRequest) (kmsg.Response, error) {
 	if r.Version >= 3 && !(softwareName.MatchString(req.ClientSoftwareName) && softwareName.MatchString(req.ClientSoftwareVersion)) {
 		return client.CodeResponse(req, kerr.InvalidRequest.Code), nil
@@ -44,12 +45,17 @@ func apiVersions(r *request, req *kmsg.ApiVersionsRequest) (kmsg.Response, error
 	}
 	add("share.version", 2) // with dead-letter topics
 	add("streams.version", 1)
-	add("transaction.version", 1)
+	if v.SecondProtocol {
+		add("transaction.version", 2)
+		resp.FinalizedFeaturesEpoch++ // or Java would keep the features that it has seen before an upgrade
+	} else {
+		add("transaction.version", 1)
+	}
 	return resp, nil
 }
 
 // newestFeatures is above any broker's FinalizedFeaturesEpoch. Java keeps the features with the highest epoch that it has seen,
-// so this makes a producer that was running before Lockstep was installed drop transaction protocol v2.
+// so a producer that was running before Lockstep was installed follows the nodes.
 const newestFeatures = 1 << 62
 
 // unsupportedAPIVersions responds to an ApiVersions request that is too new: in version 0, with UNSUPPORTED_VERSION and

@@ -38,6 +38,7 @@ type transactionCall struct {
 	what  string
 	by    proxy.TransactionalProducer
 	batch kafkawire.Batch
+	adds  []proxy.TopicPartition
 }
 
 func (f *fakeTransactions) behave(change func()) {
@@ -123,8 +124,9 @@ func (f *fakeTransactions) StageOffsets(p proxy.TransactionalProducer, req *kmsg
 	f.call(transactionCall{what: fmt.Sprint("stage ", req.Group, " ", offsets), by: p}, func(code int16) { done(code, each) })
 }
 
-func (f *fakeTransactions) AppendInTransaction(_ context.Context, id string, topic *proxy.Topic, partition int32, b kafkawire.Part, _ time.Time, done func(proxy.AppendResult)) {
-	c := transactionCall{what: fmt.Sprint("append ", topic.At(partition)), by: proxy.TransactionalProducer{ID: id}, batch: slices.Clone(b.Batch)}
+func (f *fakeTransactions) AppendInTransaction(_ context.Context, in proxy.ProduceTransaction, topic *proxy.Topic, partition int32, b kafkawire.Part, _ time.Time, done func(proxy.AppendResult)) {
+	c := transactionCall{what: fmt.Sprint("append ", topic.At(partition)), by: proxy.TransactionalProducer{ID: in.ID}, batch: slices.Clone(b.Batch)}
+	c.adds = in.Adds
 	f.call(c, func(code int16) { done(proxy.AppendResult{Code: code, BaseOffset: 5}) })
 }
 

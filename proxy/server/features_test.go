@@ -13,7 +13,7 @@ import (
 // The doctor compares a broker's features with kafkawire.ServedFeatures.
 func TestServedFeaturesAreFinalized(t *testing.T) {
 	f := newFixture(t, nil)
-	f.cluster.update(func(v *proxy.View) { v.MetadataVersion = 0 })
+	f.cluster.update(func(v *proxy.View) { v.MetadataVersion, v.SecondProtocol = 0, true })
 
 	req := &kmsg.ApiVersionsRequest{ClientSoftwareName: "test", ClientSoftwareVersion: "1"}
 	got := make(map[string]int16)
@@ -22,5 +22,17 @@ func TestServedFeaturesAreFinalized(t *testing.T) {
 	}
 	if want := kafkawire.ServedFeatures(); !maps.Equal(got, want) {
 		t.Errorf("finalized %v, want %v", got, want)
+	}
+}
+
+// Java keeps the features with the highest epoch that it has seen.
+func TestSecondTransactionProtocolRaisesTheEpochOfTheFeatures(t *testing.T) {
+	f := newFixture(t, nil)
+	req := &kmsg.ApiVersionsRequest{ClientSoftwareName: "test", ClientSoftwareVersion: "1"}
+	before := do[*kmsg.ApiVersionsResponse](f.dial(), 4, req).FinalizedFeaturesEpoch
+
+	f.cluster.update(func(v *proxy.View) { v.SecondProtocol = true })
+	if after := do[*kmsg.ApiVersionsResponse](f.dial(), 4, req).FinalizedFeaturesEpoch; after <= before {
+		t.Errorf("the epoch has gone from %d to %d", before, after)
 	}
 }

@@ -41,8 +41,8 @@ type produceState struct {
 	named    int                   // record errors listed in the response so far
 
 	allowed     rights.Topics
-	transaction *string           // the transactional id, if the request has a transactional batch
-	refused     *proxy.KafkaError // an error for all partitions; see checkTransaction
+	transaction proxy.ProduceTransaction // zero unless the request has a transactional batch
+	refused     *proxy.KafkaError        // an error for all partitions; see checkTransaction
 
 	// For the batch that is being checked.
 	limits  kafkawire.Limits
@@ -76,6 +76,7 @@ func handleProduce(r *request) error {
 	}
 	v := p.viewToProduce(req)
 	p.allowed = r.May().Topics(r.Context, topicsOf(req))
+	p.transaction.Adds = p.implicitAdds(v, req)
 	for i, t := range req.Topics {
 		may := p.allowed.May(rights.Write, t.Topic)
 		for j, part := range t.Partitions {
@@ -218,7 +219,7 @@ func (p *produceState) propose(topic *proxy.Topic, b checkedBatch, out *kmsg.Pro
 		})
 	}
 	if b.Batch.IsTransactional() {
-		p.r.Transactions.AppendInTransaction(p.r.Context, *p.transaction, topic, out.Partition, b.Part, p.deadline, done)
+		p.r.Transactions.AppendInTransaction(p.r.Context, p.transaction, topic, out.Partition, b.Part, p.deadline, done)
 		return
 	}
 	p.r.c.srv.producer.Append(topic, out.Partition, b.Part, p.deadline, done)

@@ -42,7 +42,7 @@ func (p *produceState) check(topic *proxy.Topic, partition int32, records []byte
 	*lim = p.r.rulesOf(topic).limitsAt(p.r.Settings, partition, p.r.Cluster.NowMs())
 	lim.ProduceVersion = p.r.Version
 	lim.Reserve = p.reserve
-	lim.InTransaction = p.transaction != nil
+	lim.InTransaction = p.transaction.ID != ""
 	batch, rejection := kafkawire.CheckPart(records, lim)
 	if rejection != nil && poison.Accepts(records) {
 		batch = lim.Part(records, int64(len(records)))

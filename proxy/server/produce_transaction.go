@@ -31,12 +31,29 @@ func (p *produceState) checkTransaction(req *kmsg.ProduceRequest) error {
 	case several:
 		p.refuseAll(proxy.Errorf(kerr.InvalidProducerIDMapping, "the transactional batches have more than one producer id or epoch"))
 	default:
-		p.transaction = req.TransactionID
+		p.transaction.ID = *req.TransactionID
 		r.Producer.NoteID(*req.TransactionID)
 		r.c.earlier.batches.add(r.slot)
 		return r.c.await(r.c.earlier.transactions)
 	}
 	return nil
+}
+
+// implicitAdds returns the partitions that the request adds to its transaction. As in Kafka, Produce does that from version 12 on.
+func (p *produceState) implicitAdds(v *proxy.View, req *kmsg.ProduceRequest) (adds []proxy.TopicPartition) {
+	if p.transaction.ID == "" || p.r.Version < 12 {
+		return nil
+	}
+	for i, t := range req.Topics {
+		may := p.allowed.May(rights.Write, t.Topic)
+		for _, part := range t.Partitions {
+			topic, code := servesProduce(v, &req.Topics[i], part.Partition)
+			if code == 0 && may.Yes() {
+				adds = append(adds, topic.At(part.Partition))
+			}
+		}
+	}
+	return adds
 }
 
 // refuseAll fails all partitions, and logs it. No client library sends such a request.

@@ -66,7 +66,7 @@ func TestCodesOfEachVersion(t *testing.T) {
 				want := said
 				if ch := changes[key][said]; version < ch.since {
 					want = ch.before
-				} else if key == kmsg.TxnOffsetCommit && said == kerr.InvalidTxnState && version == 4 {
+				} else if key == kmsg.TxnOffsetCommit && said == kerr.InvalidTxnState && version >= 4 {
 					want = kerr.TransactionAbortable
 				}
 				f.transactions.answerWith(said.Code)

@@ -1,5 +1,5 @@
-// Package transactionapi serves the requests about producers and their transactions, in the transaction protocol before
-// KIP-890.
+// Package transactionapi serves the requests about producers and their transactions. As in Kafka, a request's version says
+// whether it belongs to the first transaction protocol or to the second (KIP-890).
 //
 // The leader of the catalog coordinates all transactions (internal/transactions). Other nodes return NOT_COORDINATOR, and the
 // client looks for the coordinator again. The local broker only authorizes the client.

@@ -11,7 +11,7 @@ import (
 	"lockstep/proxy/client"
 )
 
-// EndTxn 0 to 4, and 5 for producers that were running before Lockstep was installed and still use transaction protocol v2.
+// EndTxn 0 to 5. Version 5 belongs to the second protocol, and bumps the epoch.
 // Deviation from Kafka: a delayed EndTxn on a connection that its client has abandoned does not end the next transaction
 // (proxy.Origin).
 func endTxn(r *client.Request, req *kmsg.EndTxnRequest) (kmsg.Response, error) {

@@ -14,7 +14,7 @@ import (
 // outOfTouchTimeout is enough to hand out an id from a block that the node has already.
 const outOfTouchTimeout = 500 * time.Millisecond
 
-// InitProducerId 0 to 4 (5 is transaction protocol v2). Ids come from the catalog, because the brokers' own ids would collide.
+// InitProducerId 0 to 5. Ids come from the catalog, because the brokers' own ids would collide.
 func initProducerID(r *client.Request, req *kmsg.InitProducerIDRequest) (kmsg.Response, error) {
 	if req.TransactionalID == nil {
 		return initIdempotent(r, req)

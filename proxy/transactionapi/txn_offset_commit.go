@@ -12,7 +12,7 @@ import (
 	"lockstep/proxy/rights"
 )
 
-// TxnOffsetCommit 0 to 4 (5 is transaction protocol v2).
+// TxnOffsetCommit 0 to 5. Version 5 belongs to the second protocol, and adds its group to the transaction.
 func txnOffsetCommit(r *client.Request, req *kmsg.TxnOffsetCommitRequest) (kmsg.Response, error) {
 	if code := cmp.Or(mayCommit(r, req.TransactionalID, req.Group), r.CoordinatorCode(r.CoordinatorView())); code != 0 {
 		return client.CodeResponse(req, code), nil

@@ -78,6 +78,7 @@ func (m *Monitor) buildView() *Published {
 		places, v.Adoption = g.Catalog.Placements, m.adoption(g.Catalog)
 		level = g.Catalog.FeatureLevel
 		v.Transactions, v.NoTransactions = g.Catalog.Transactions.On, g.Catalog.Transactions.WhyOff
+		v.SecondProtocol = level >= fsm.SecondProtocolLevel
 	})
 	anyID := from.seed.ID(0)
 	v.Adoption.OwnIDPrefix, v.Adoption.DeletedIDs = [8]byte(anyID[:8]), from.deletedIDs

@@ -23,9 +23,9 @@ type lossCategory struct {
 }
 
 var (
-	secondTransactionProtocol = &lossCategory{title: "the second transaction protocol (KIP-890)",
-		why:  "Java and franz-go fall back to the first. kafkit-client (Rust) has no fallback, and Klife (Elixir) needs AddPartitionsToTxn 4",
-		next: "if an application uses transactions with kafkit-client or Klife, change its client before the migration"}
+	batchedAdds = &lossCategory{title: "transaction requests that brokers send to each other",
+		why:  "Klife (Elixir) sends AddPartitionsToTxn 4 as a client; no other client is known to",
+		next: "if an application uses transactions with Klife, change its client before the migration"}
 	otherVersions = &lossCategory{title: "other versions and features",
 		why: "no client is known to need them; most clients use the newest version that both sides have"}
 	droppedVersions = &lossCategory{title: "old versions that Kafka 4 has dropped too",
@@ -35,7 +35,7 @@ var (
 
 // lossCategories is in the order of the report. The APIs in a category's apis are lost in all their versions.
 var lossCategories = []*lossCategory{
-	secondTransactionProtocol,
+	batchedAdds,
 	droppedVersions,
 	{title: "delegation tokens", why: "only clients that log in with a token need them, such as Spark jobs that are set up for it",
 		apis: []kmsg.Key{kmsg.CreateDelegationToken, kmsg.RenewDelegationToken, kmsg.ExpireDelegationToken, kmsg.DescribeDelegationToken}},
@@ -54,8 +54,8 @@ var interBrokerAPIs = &lossCategory{title: "what only brokers and controllers us
 		kmsg.AllocateProducerIDs, kmsg.ControllerRegistration, kmsg.AssignReplicasToDirs, kmsg.UpdateRaftVoter, kmsg.InitializeShareGroupState,
 		kmsg.ReadShareGroupState, kmsg.WriteShareGroupState, kmsg.DeleteShareGroupState, kmsg.ReadShareGroupStateSummary}}
 
-// lastKIP890Version has, for each API, the last version that KIP-890 added.
-var lastKIP890Version = map[kmsg.Key]int16{kmsg.InitProducerID: 5, kmsg.AddPartitionsToTxn: 5, kmsg.TxnOffsetCommit: 5}
+// lastBatchedAdd is the last version of AddPartitionsToTxn that KIP-890 added.
+const lastBatchedAdd = 5
 
 // lostAPIsOfTopics is lostAPIsCheck without the warning about transactions, unless a topic has had one.
 func lostAPIsOfTopics(ask func(context.Context) (*kmsg.ApiVersionsResponse, error), topics []ScannedTopic) Check {
@@ -67,7 +67,7 @@ func lostAPIsOfTopics(ask func(context.Context) (*kmsg.ApiVersionsResponse, erro
 	return Check{all.Name, func(ctx context.Context) []Finding {
 		found := all.Run(ctx)
 		for i, f := range found {
-			if strings.HasPrefix(f.What, secondTransactionProtocol.title) {
+			if strings.HasPrefix(f.What, batchedAdds.title) {
 				found[i] = Finding{Severity: OK, What: f.What, Why: "no topic has had a transaction"}
 			}
 		}
@@ -131,10 +131,7 @@ type lostItems map[*lossCategory][]string
 
 func (lost lostItems) addFeature(name string, level int16) {
 	l := otherVersions
-	switch {
-	case name == "transaction.version" && level == 2:
-		l = secondTransactionProtocol
-	case name == "kraft.version", name == "eligible.leader.replicas.version":
+	if name == "kraft.version" || name == "eligible.leader.replicas.version" {
 		l = interBrokerAPIs
 	}
 	lost[l] = append(lost[l], fmt.Sprint(name, " ", level))
@@ -160,9 +157,12 @@ func (lost lostItems) addVersionsBeyond(served kafkawire.API, offered kmsg.ApiVe
 		}
 	}
 
-	lastKnown := max(served.Max, lastKIP890Version[key])
+	lastKnown := served.Max
+	if key == kmsg.AddPartitionsToTxn {
+		lastKnown = lastBatchedAdd
+	}
 	add(droppedVersions, 0, served.Min-1)
-	add(secondTransactionProtocol, served.Max+1, lastKnown)
+	add(batchedAdds, served.Max+1, lastKnown)
 	add(otherVersions, lastKnown+1, offered.MaxVersion)
 }
 

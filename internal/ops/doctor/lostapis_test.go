@@ -13,8 +13,8 @@ import (
 )
 
 func TestAPIsLostInTheMigration(t *testing.T) {
-	served := []kafkawire.API{{Key: 0, Min: 3, Max: 13}, {Key: 1, Min: 4, Max: 18}, {Key: 22, Max: 4}, {Key: 24, Max: 3}}
-	features := map[string]int16{"group.version": 1, "transaction.version": 1}
+	served := []kafkawire.API{{Key: 0, Min: 3, Max: 13}, {Key: 1, Min: 4, Max: 18}, {Key: 22, Max: 5}, {Key: 24, Max: 3}}
+	features := map[string]int16{"group.version": 1, "transaction.version": 2}
 
 	for name, c := range map[string]struct {
 		apis     [][3]int16 // key, lowest and highest version
@@ -28,12 +28,11 @@ func TestAPIsLostInTheMigration(t *testing.T) {
 			"what only brokers and controllers use: LeaderAndIsr"}},
 		"Kafka 4": {[][3]int16{{0, 0, 13}, {1, 4, 18}, {22, 0, 5}, {24, 0, 5}, {38, 1, 3}, {57, 0, 2}, {84, 0, 0}},
 			map[string]int16{"transaction.version": 2, "kraft.version": 1}, []string{
-				"the second transaction protocol (KIP-890): transaction.version 2, InitProducerId 5, AddPartitionsToTxn 4-5",
+				"transaction requests that brokers send to each other: AddPartitionsToTxn 4-5",
 				"delegation tokens: CreateDelegationToken",
 				"requests of admin tools: UpdateFeatures",
 				"what only brokers and controllers use: kraft.version 1, ReadShareGroupState"}},
 		"a future Kafka": {[][3]int16{{1, 20, 21}, {22, 0, 7}, {300, 0, 0}}, map[string]int16{"transaction.version": 3}, []string{
-			"the second transaction protocol (KIP-890): InitProducerId 5",
 			"other versions and features: transaction.version 3, Fetch 20-21, InitProducerId 6-7, API key 300"}},
 	} {
 		offered := kmsg.NewPtrApiVersionsResponse()
@@ -47,7 +46,7 @@ func TestAPIsLostInTheMigration(t *testing.T) {
 		var got []string
 		for _, f := range lostAPIs(offered, served, features) {
 			got = append(got, f.What)
-			if (f.Severity == Warning) != (f.Next != "") || f.Severity == Error || strings.Contains(f.What, "KIP-890") && !strings.Contains(f.Why, "Klife") {
+			if (f.Severity == Warning) != (f.Next != "") || f.Severity == Error || strings.Contains(f.What, "AddPartitionsToTxn") && !strings.Contains(f.Why, "Klife") {
 				t.Errorf("%s: %+v", name, f)
 			}
 		}
@@ -64,8 +63,8 @@ func TestUnknownVersionsDoNotBlockTheMigration(t *testing.T) {
 	}
 }
 
-func TestTransactionProtocolMattersOnlyWithTransactions(t *testing.T) {
-	offered := &kmsg.ApiVersionsResponse{FinalizedFeatures: []kmsg.ApiVersionsResponseFinalizedFeature{{Name: "transaction.version", MaxVersionLevel: 2}}}
+func TestAddPartitionsMattersOnlyWithTransactions(t *testing.T) {
+	offered := &kmsg.ApiVersionsResponse{ApiKeys: []kmsg.ApiVersionsResponseApiKey{{ApiKey: kmsg.AddPartitionsToTxn.Int16(), MaxVersion: 5}}}
 	ask := func(context.Context) (*kmsg.ApiVersionsResponse, error) { return offered, nil }
 	for had, want := range map[bool]Severity{false: OK, true: Warning} {
 		if found := lostAPIsOfTopics(ask, []ScannedTopic{{HadTransactions: had}}).Run(t.Context()); len(found) != 1 || found[0].Severity != want {

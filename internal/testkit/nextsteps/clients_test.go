@@ -125,7 +125,8 @@ func (t *transaction) write() bool {
 	binary.BigEndian.PutUint32(raw[checksumAt:], crc32.Checksum(raw[attributesAt:], crc32.MakeTable(crc32.Castagnoli)))
 
 	s, done := t.site, make(chan proxy.AppendResult, 1)
-	s.LeaderOf(clustertest.TopicGroup(s.topic, t.partition)).Cluster.Transactions.AppendInTransaction(s.Ctx(), t.ID, s.topic, t.partition,
+	in := proxy.ProduceTransaction{ID: t.ID}
+	s.LeaderOf(clustertest.TopicGroup(s.topic, t.partition)).Cluster.Transactions.AppendInTransaction(s.Ctx(), in, s.topic, t.partition,
 		kafkawire.Part{Batch: raw}, time.Now().Add(clustertest.Wait), func(a proxy.AppendResult) { done <- a })
 	if (<-done).Code != 0 {
 		return false

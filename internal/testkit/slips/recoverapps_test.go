@@ -12,6 +12,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"lockstep/internal/testkit/wiretest"
 )
 
 const (
@@ -174,7 +176,8 @@ func (a *applications) produceBriefly(transactional bool) {
 	era, records := a.era(), a.recordsFor(orders, ordersPartitions)
 	var opts []kgo.Opt
 	if transactional {
-		opts = append(opts, kgo.TransactionalID("producer-"+string(records[0].Value)), kgo.TransactionTimeout(10*time.Second))
+		id := "producer-" + string(records[0].Value)
+		opts = append(opts, kgo.TransactionalID(id), kgo.TransactionTimeout(10*time.Second), wiretest.EitherProtocol(id))
 	}
 	client, closeClient := a.newClient(a.writing, opts...)
 	defer closeClient()

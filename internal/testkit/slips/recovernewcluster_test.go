@@ -19,6 +19,7 @@ import (
 	"lockstep/internal/broker"
 	"lockstep/internal/testkit/simnet"
 	"lockstep/internal/testkit/testdir"
+	"lockstep/internal/testkit/wiretest"
 )
 
 // In these tests a new cluster begins on the brokers of an earlier one. The first node, whose broker has the lowest id, has missed
@@ -62,7 +63,7 @@ func (r *aloneRound) commitWithoutFirstNode() {
 	}
 
 	for _, name := range workers {
-		clients[name], _ = r.apps.newClient(ctx, kgo.TransactionalID(name), kgo.TransactionTimeout(time.Minute))
+		clients[name], _ = r.apps.newClient(ctx, kgo.TransactionalID(name), kgo.TransactionTimeout(time.Minute), wiretest.EitherProtocol(name))
 		begin(name)
 		commit(name)
 		begin(name)

@@ -23,6 +23,7 @@ import (
 	"lockstep/internal/testkit/raftwire"
 	"lockstep/internal/testkit/simnet"
 	"lockstep/internal/testkit/testdir"
+	"lockstep/internal/testkit/wiretest"
 )
 
 const (
@@ -127,7 +128,7 @@ func (r *aloneRound) fillOrders() {
 
 // work commits the offset n with the record "name n" in each partition. It stops at the first error.
 func (r *aloneRound) work(ctx context.Context, name string, last int64) {
-	client, closeClient := r.apps.newClient(ctx, kgo.TransactionalID(name), kgo.TransactionTimeout(time.Minute))
+	client, closeClient := r.apps.newClient(ctx, kgo.TransactionalID(name), kgo.TransactionTimeout(time.Minute), wiretest.EitherProtocol(name))
 	defer closeClient()
 
 	for n := int64(1); n <= last && client.BeginTransaction() == nil; n++ {
