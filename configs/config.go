@@ -78,6 +78,7 @@ type Broker struct {
 	RequestTimeout    time.Duration `yaml:"request_timeout"`
 	UnreachableAfter  time.Duration `yaml:"unreachable_after"`
 	ForwardClients    string        `yaml:"forward_clients"`
+	GivenUp           []string      `yaml:"given_up"`
 	LogDirs           []string      `yaml:"log_dirs"`
 	TrustAfter        time.Duration `yaml:"trust_after"`
 	WaitAtStart       time.Duration `yaml:"wait_at_start"`

@@ -211,6 +211,12 @@ broker:
   # this where the node and its broker start together, as in a pod.
   wait_at_start: 0s
 
+  # The names of the broker's protections that you accept to lose, such as
+  # max.connections.per.ip. If a protection is added to the broker, and the node does not
+  # enforce it, the node serves no client until it is listed here. The flag --give-up of
+  # lockstep init and lockstep migrate fills this list.
+  given_up: []
+
 raft:
   # Where this node accepts its peers, as host:port. Default: raft.advertise.
   listen: 127.0.0.1:7400

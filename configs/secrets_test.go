@@ -11,7 +11,7 @@ import (
 // publicText are the settings with free text that anybody may see.
 var publicText = strings.Fields(`node.rack cluster.id data_dir listeners advertised_listeners listener_security_protocol_map
 	allowed_clients broker.bootstrap_server broker.client_server broker.listeners broker.client_certificates.server
-	broker.sasl.username broker.log_dirs raft.listen raft.advertise raft.peers raft.founders
+	broker.sasl.username broker.log_dirs broker.given_up raft.listen raft.advertise raft.peers raft.founders
 	backup.to backup.s3.endpoint backup.s3.region admin.listen bootstrap_name floating.addresses floating.socket`)
 
 func TestNoSettingHoldsASecret(t *testing.T) {

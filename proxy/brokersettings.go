@@ -29,6 +29,10 @@ type BrokerSettings interface {
 	// Overrides returns, by name, the local broker's configs whose effective value for clients differs. The caller owns the map.
 	Overrides(v *View) map[string]Override
 
+	// Unenforced describes those of some dynamic configs of a broker that would protect nothing behind a node. It returns "" if there
+	// are none.
+	Unenforced(settings map[string]string) string
+
 	// AlterDefaults changes the defaults of all brokers: Kafka's broker resource without a name.
 	// With replace, settings that are not named are reset to the configuration files.
 	AlterDefaults(ctx context.Context, replace bool, settings []SettingEdit) error

@@ -16,7 +16,7 @@ import (
 func brokerUnitCommand() *cobra.Command {
 	guard := &cobra.Command{
 		Use:   "guard UNIT",
-		Short: "Add Lockstep's lines to the broker's file, if they are missing",
+		Short: "Add Lockstep's lines to the broker's file if they are missing, and check its protections",
 		Args:  cobra.ExactArgs(1),
 		RunE:  func(cmd *cobra.Command, args []string) error { return failed(guardBroker(cmd, args[0])) },
 	}
@@ -61,7 +61,7 @@ func guardBroker(cmd *cobra.Command, unit string) error {
 	if changed {
 		fmt.Fprintf(cmd.OutOrStdout(), "%q had lost Lockstep's lines, and has them again: see docs/operating/adopt.md#tools-that-write-serverproperties\n", s.File)
 	}
-	return nil
+	return s.KeepProtections(cfg)
 }
 
 // noteBypass adds to status what no node can see, because it may neither read the broker's file nor look at its process.

@@ -37,6 +37,9 @@ has written the file. The other orders the node before every service that is ord
 broker. On a machine whose node has a cluster already, the command needs no FOLDER, adds what is
 missing of these drop-ins and lines, and restarts nothing.
 
+If you have added a protection to the broker's file since the migration, pass --apply-protections.
+The command then gives the node the matching settings, restarts the node, and starts the broker.
+
 For a broker in a container, lockstep init writes the script move.sh instead. To return to a single
 broker, use lockstep leave --keep-this-broker.`
 
@@ -60,6 +63,7 @@ func migrateCommand() *cobra.Command {
 
 			ctx, cancel := untilHangUp()
 			defer cancel()
+			o.GiveUp = install.GiveUp
 			o.Console = console(ctx, cmd, yes)
 			o.Show = func(found []doctor.Finding) error { return showObstacles(cmd.OutOrStdout(), o.Config, found) }
 			return failed(migrate.Migrate(ctx, o))
@@ -71,6 +75,7 @@ func migrateCommand() *cobra.Command {
 	configFlag(cmd, "without FOLDER: "+ownFileUsage)
 	cmd.Flags().StringVar(&o.Running.Addr, "broker", "", "the HOST:PORT at which the broker serves its clients; default: the node's port on this machine")
 	cmd.Flags().StringSliceVar(&o.Closing, "close-listeners", nil, "names of the broker's listeners that the node does not take over, and that may end")
+	cmd.Flags().BoolVar(&o.ApplyProtections, "apply-protections", false, "let the node enforce the protections that the broker's file has gained, and restart the node")
 	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "only run the checks, and say what would be done")
 	cmd.Flags().DurationVar(&o.Timeout, "timeout", 10*time.Minute, "how long the broker and the node may take to start, before the migration is rolled back")
 	cmd.Flags().BoolVar(&anyMachine, "any-machine", false, "migrate even if the node's name does not resolve to this machine, as behind NAT")

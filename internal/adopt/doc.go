@@ -66,7 +66,8 @@
 // # Packages that the node and the commands share
 //
 // Package brokersettings knows what a migration does to each setting of the broker, and package ignored finds the configs that a
-// cluster will not obey. Package leaving records how far a node has come in leaving its cluster.
+// cluster will not obey. Package protections follows a broker's protections after the migration.
+// Package leaving records how far a node has come in leaving its cluster.
 //
 // This folder may import broker, cluster, configs, fsm, kafkaconfig, kafkawire, proxy, raft, replica, security, sys, transport.
 package adopt

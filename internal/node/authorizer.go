@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/configs"
+	"lockstep/internal/adopt/protections"
 	"lockstep/internal/broker"
 	"lockstep/internal/security/authgate"
 	"lockstep/internal/sys/watch"
@@ -26,6 +27,8 @@ type authorization struct {
 	authorizer      watch.Value[authgate.Answer]
 	settings        watch.Value[map[string]bool] // see monitor.BrokerReport.AuthorizerSettings
 	knowsPrincipals bool                         // see clientsHavePrincipals; set before Open
+
+	protections *protections.Watch // set before Open; nil in a command that serves no clients
 
 	topics   *topicList
 	listings *broker.Admin // reads topics, so that clients cannot delay the node's own requests

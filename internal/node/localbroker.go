@@ -170,6 +170,12 @@ func (b *localBroker) examine(ctx context.Context) error {
 		b.log.Debug("the broker's config names are not known yet", "error", err)
 	}
 
+	if w := b.auth.protections; w != nil { // no client may be sent here before this is known
+		if err := w.Check(ctx); err != nil {
+			return fmt.Errorf("read its settings: %w", err)
+		}
+	}
+
 	changed := b.profile.Get() != p
 	b.profile.Set(p)
 	b.setAppendMode(p.AppendMode)
@@ -324,7 +330,7 @@ func (b *localBroker) Report() monitor.BrokerReport {
 		p.Limitations, p.Transactions = b.limitations.Get(), b.transactions.found.Get()
 		r.Profile = &p
 	}
-	return r
+	return b.withAddedProtections(r)
 }
 
 // offeredByAll intersects the API version ranges of all brokers. Every Fetch needs it, and brokers list their APIs in the order of

@@ -18,6 +18,7 @@ import (
 	"lockstep/internal/admin"
 	"lockstep/internal/adopt/decisions"
 	"lockstep/internal/adopt/exchange"
+	"lockstep/internal/adopt/protections"
 	"lockstep/internal/adopt/standalone"
 	"lockstep/internal/broker"
 	"lockstep/internal/cluster/monitor"
@@ -101,6 +102,7 @@ func newNode(c core) (Process, error) {
 	n.broker.network = toBroker
 	n.broker.transactions.enabled = cfg.Transactions.Enabled
 	n.broker.auth.knowsPrincipals = clientsHavePrincipals(cfg)
+	n.broker.auth.protections = protections.NewWatch(cfg, n.broker.Admin, log.Named("access"))
 	if err := n.initRaft(brokerCheck{n.broker, cfg, func(tp fsm.TP) bool { return n.replicas.rebuilder.Diverged(tp) }}); err != nil {
 		return nil, err
 	}
@@ -149,13 +151,14 @@ func (n *Node) build() (err error) {
 
 func (n *Node) newProxy() (*server.Server, error) {
 	cfg := proxyConfig(n.cfg, n.log, n.parts.Monitor, n.broker)
-	cfg.BrokerAuthorizes, cfg.HostRules, cfg.Admission.Refuses = n.ports.gate.Authorizes, n.ports.gate.HostRules, n.ports.gate.Refuses
+	cfg.BrokerAuthorizes, cfg.HostRules = n.ports.gate.Authorizes, n.ports.gate.HostRules
+	cfg.Admission.Refusals = []server.Refusal{n.ports.gate.Refuses, n.broker.auth.protections.Refuses}
 	cfg.Admission.ACLsChanged = n.access.ACLsChanged
 	cfg.Admission.Closed, cfg.Admission.BeforeChange = n.stage.RefusesClients, n.ports.writes.BeforeChange
 	cfg.Admission.LocalBroker = n.broker.forListings(n.cfg.Broker.AuthorizerHasACLs)
 	cfg.Quotas, cfg.Admission.OutdatedUsers = n.access.Quotas, n.access.OutdatedUsers
 	cfg.Transactions, cfg.Admission.AwaitOpening = n.parts.Transactions, n.parts.Adopter.AwaitTakeOver
-	cfg.Brokers = brokerSettings{n.topics, n.replicas.topics, fixedSettings(n.cfg)}
+	cfg.Brokers = brokerSettings{n.topics, n.replicas.topics, fixedSettings(n.cfg), n.broker.auth.protections}
 	var err error
 	if cfg.UpstreamTLS, err = UpstreamTLS(n.cfg.Broker, cfg.Upstream); err != nil {
 		return nil, err

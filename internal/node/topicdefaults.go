@@ -11,6 +11,7 @@ import (
 
 	"lockstep/configs"
 	"lockstep/fsm"
+	"lockstep/internal/adopt/protections"
 	"lockstep/internal/broker"
 	"lockstep/internal/cluster/topicdefaults"
 	"lockstep/internal/raft/raftnode"
@@ -29,7 +30,7 @@ func newTopicDefaults(cfg configs.Config, b *localBroker, n *raftnode.Node, log 
 		DisablesDeletion: !cfg.Topics.DeleteTopicEnable,
 		HasLogins:        cfg.ClientsLogIn(),
 		OffsetsRetention: cfg.Groups.OffsetsRetention,
-		Ask:              b.TopicDefaults,
+		Ask:              b.checkedTopicDefaults,
 		AskDynamic:       b.DynamicDefaults,
 		Alter:            b.AlterDefaults,
 		RefusedCodecs:    b.refusedCodecs,
@@ -106,6 +107,7 @@ type brokerSettings struct {
 	defaults *topicdefaults.Defaults
 	keeper   *topics.Keeper
 	fixed    map[string]proxy.Override
+	watch    *protections.Watch
 }
 
 // TopicDefaults implements proxy.BrokerSettings.

@@ -20,7 +20,7 @@ import (
 // Topics: the local broker validates the request, so that permissions and errors are Kafka's own. Then the catalog is changed,
 // and the response is sent when every Raft group has the change. Brokers: a resource with this node's id goes to the local
 // broker, under the broker's own id; the unnamed resource (the cluster-wide default) goes to all brokers. Deviation from Kafka:
-// unsupported settings get INVALID_CONFIG (package topicsettings).
+// unsupported settings get INVALID_CONFIG (package topicsettings), and so do protections that the nodes would not enforce.
 func incrementalAlterConfigs(r *client.Request, req *kmsg.IncrementalAlterConfigsRequest) (kmsg.Response, error) {
 	c := &configChange{r: r, validateOnly: req.ValidateOnly}
 	for _, asked := range req.Resources {
@@ -95,6 +95,7 @@ func (c *configChange) makeChanges() {
 	ctx, cancel := context.WithTimeout(c.r.Context, client.ChangeTimeout)
 	defer cancel()
 	c.refuse(ctx)
+	c.refuseUnenforced(ctx)
 	if topics := c.open(func(res *alteredResource) bool { return res.kind == kmsg.ConfigResourceTypeTopic }); len(topics) > 0 {
 		c.alterTopics(ctx, topics)
 	}
@@ -159,6 +160,35 @@ func (c *configChange) refuse(ctx context.Context) {
 	for _, res := range others {
 		if res.problem == nil || !rights.IsRefusal(res.problem.Code) {
 			res.problem = proxy.Errorf(kerr.InvalidRequest, "only the settings of topics, groups and brokers can be altered here")
+		}
+	}
+}
+
+// refuseUnenforced refuses a broker's config that would protect nothing behind a node. The broker's own errors take precedence.
+func (c *configChange) refuseUnenforced(ctx context.Context) {
+	for _, res := range c.open(func(res *alteredResource) bool { return res.kind == kmsg.ConfigResourceTypeBroker }) {
+		settings := make(map[string]string)
+		for _, e := range res.edits {
+			if e.Value != nil && e.Op != kmsg.IncrementalAlterConfigOpDelete {
+				settings[e.Name] = *e.Value
+			}
+		}
+		why := c.r.Settings.Brokers.Unenforced(settings)
+		if why == "" {
+			continue
+		}
+
+		id := ""
+		if res.name != "" {
+			var err error
+			if id, err = brokerNodeID(c.r); err != nil {
+				c.fail([]*alteredResource{res}, err)
+				continue
+			}
+		}
+		c.ask(ctx, []*alteredResource{res}, id, true)
+		if res.problem == nil {
+			res.problem = proxy.Errorf(kerr.InvalidConfig, "The nodes would not enforce %s. To set it anyway, list it in broker.given_up on all nodes.", why)
 		}
 	}
 }

@@ -90,8 +90,8 @@ type Admission struct {
 	// longestWaitForOpening.
 	AwaitOpening func(context.Context)
 
-	// Refuses, if not nil, reports whether the node serves no client now. The channel is closed when that may have changed.
-	Refuses func() (bool, <-chan struct{})
+	// Refusals are the reasons for which the node may serve no client.
+	Refusals []Refusal
 
 	// Closed, if not nil, says whether new connections are refused. Server.DisconnectClients ends the others. It must not wait.
 	Closed func() bool
@@ -120,9 +120,6 @@ type Admission struct {
 }
 
 func (a *Admission) complete() {
-	if a.Refuses == nil {
-		a.Refuses = neverRefuses
-	}
 	if a.Closed == nil {
 		a.Closed = func() bool { return false }
 	}

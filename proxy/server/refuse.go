@@ -6,15 +6,21 @@ import (
 	"lockstep/internal/sys/watch"
 )
 
-// errRefusing is the cause while Config.Admission.Refuses says so. Clients try another node after a closed connection, whereas they take a
+// errRefusing is the cause while a Refusal holds. Clients try another node after a closed connection, whereas they take a
 // denial as final.
 var errRefusing = errors.New("this node serves no client")
 
-func neverRefuses() (bool, <-chan struct{}) { return false, nil }
+// Refusal reports whether the node serves no client now. The channel is closed when that may have changed.
+type Refusal func() (bool, <-chan struct{})
+
+func (r Refusal) holds() bool {
+	refuses, _ := r()
+	return refuses
+}
 
 // disconnectRefused ends all connections whenever the node begins to refuse clients, until the server ends.
-func (s *Server) disconnectRefused() {
-	for refuses := range watch.Changes(s.stopCtx, s.cfg.Admission.Refuses) {
+func (s *Server) disconnectRefused(r Refusal) {
+	for refuses := range watch.Changes(s.stopCtx, r) {
 		if refuses {
 			s.killConnections()
 		}

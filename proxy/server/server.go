@@ -139,7 +139,9 @@ func (s *Server) Serve() error {
 		}
 		s.wg.Go(s.recheckCalls)
 		s.wg.Go(s.releaseProducers)
-		s.wg.Go(s.disconnectRefused)
+		for _, r := range s.cfg.Admission.Refusals {
+			s.wg.Go(func() { s.disconnectRefused(r) })
+		}
 		s.wg.Go(func() { transactionapi.Reconnect(s.stopCtx, s.cluster, s.clients) })
 	}
 	s.mu.Unlock()
@@ -190,7 +192,7 @@ func (s *Server) admit(nc net.Conn, l Listener) {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	refuses, _ := s.cfg.Admission.Refuses() // under the lock, so that disconnectRefused misses no connection
+	refuses := slices.ContainsFunc(s.cfg.Admission.Refusals, Refusal.holds) // under the lock, so that disconnectRefused misses no connection
 	if s.cfg.Admission.Closed() {
 		reset(nc)
 		return

@@ -21,6 +21,7 @@ func (noSettings) RefusedCodecs() kafkawire.Codecs             { return 0 }
 func (noSettings) TopicDefaults() (all, own map[string]string) { return nil, map[string]string{} }
 func (noSettings) Compacted(uint64) bool                       { return false }
 func (noSettings) Altered()                                    {}
+func (noSettings) Unenforced(map[string]string) string         { return "" }
 
 func (noSettings) MayDeleteTopics(context.Context) (bool, error) { return true, nil }
 

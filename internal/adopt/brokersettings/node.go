@@ -18,6 +18,9 @@ const (
 	keyAddresses   = "max.connections.per.ip.overrides"
 	keyBatch       = "message.max.bytes"
 	keyRequest     = "socket.request.max.bytes"
+	keyMinInSync   = "min.insync.replicas"
+
+	keySecurityProviders = "security.providers"
 )
 
 // Translated returns the broker settings from which the nodes' configuration is derived.

@@ -63,7 +63,17 @@ func allowsTLS12(protocols string) bool { return strings.Contains(protocols, "TL
 // Losses has the protections that a migration would end. For each name it says what happens instead.
 type Losses map[string]string
 
-// LostProtections returns the protections among a broker's settings. listeners are those that the nodes take over.
+// String returns the losses as one line.
+func (l Losses) String() string {
+	var all []string
+	for _, name := range slices.Sorted(maps.Keys(l)) {
+		all = append(all, fmt.Sprintf("%.255q: %s", name, l[name]))
+	}
+	return strings.TrimSuffix(strings.Join(all, " "), ".")
+}
+
+// LostProtections returns the protections among a broker's settings that no node enforces, whatever its own settings are. listeners
+// are those that the nodes take over.
 func LostProtections(settings map[string]string, listeners []string) Losses {
 	lost := Losses{}
 	for key, value := range settings {

@@ -129,6 +129,8 @@ func brokerCause(n *Node) finding.Finding {
 		return finding.New(finding.BrokerDown, "node %d runs, but its broker does not: nothing listens at its broker.bootstrap_server", n.ID)
 	case finding.BrokerHangs:
 		return finding.New(finding.BrokerHangs, "node %d runs, but its broker accepts connections and does not respond, or cannot be reached: %s", n.ID, n.Broker.Error)
+	case finding.ProtectionAdded:
+		return finding.New(finding.ProtectionAdded, "node %d serves no client, because it does not enforce a new protection of its broker: %s", n.ID, n.Broker.Error)
 	default:
 		return because(finding.New(finding.BrokerUnusable, "node %d runs, but cannot use its broker", n.ID), n.Broker.Error)
 	}

@@ -81,7 +81,7 @@ const RetentionCheckInterval = "log.retention.check.interval.ms"
 const OffsetsRetention = "offsets.retention.minutes"
 
 // DeleteTopicEnable says whether clients may delete topics. If it is false on a broker or on its node, the broker's topic defaults
-// have the pseudo-setting DeletionDisabled.
+// have the pseudo-setting DeletionDisabled. A broker's file has that line where Lockstep's lines override the operator's ban.
 const (
 	DeleteTopicEnable = "delete.topic.enable"
 	DeletionDisabled  = "lockstep.deletion.disabled"

@@ -61,7 +61,7 @@ func brokerFileFindings(file *setup.BrokerFile, topics configs.Topics) (out []Fi
 	}
 
 	if out == nil {
-		return ok("%s shows no protection that the migration has removed", shell.Quote(file.Path))
+		return ok("%s shows no protection that release 1.4.0 or earlier has removed", shell.Quote(file.Path))
 	}
 	return out
 }

@@ -1,6 +1,8 @@
 package doctor
 
 import (
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -71,10 +73,11 @@ func isInService(pid int) bool {
 	return slices.ContainsFunc(cgroups, isService) && !slices.ContainsFunc(cgroups, isOfUser)
 }
 
-// FindBypass reports a broker on this machine that has the clients' port, or whose file has lost Lockstep's lines.
+// FindBypass reports a broker on this machine that has the clients' port, or whose file has lost Lockstep's lines, or has a protection
+// that the node does not enforce.
 func FindBypass(cfg configs.Config, configFile string) []Finding {
 	if b := findLocalBroker(cfg, configFile); b != nil {
-		return b.bypassFindings()
+		return append(b.bypassFindings(), b.protectionFindings()...)
 	}
 	return nil
 }
@@ -82,7 +85,7 @@ func FindBypass(cfg configs.Config, configFile string) []Finding {
 // ExamineBrokerUnit is FindBypass, and also reports what is missing from the broker's unit.
 func ExamineBrokerUnit(cfg configs.Config, configFile string) []Finding {
 	if b := findLocalBroker(cfg, configFile); b != nil {
-		return append(b.bypassFindings(), b.unitFindings()...)
+		return slices.Concat(b.bypassFindings(), b.protectionFindings(), b.unitFindings())
 	}
 	return nil
 }
@@ -106,6 +109,27 @@ func (b *localBroker) bypassFindings() (found []Finding) {
 		lost.Next = "if that tool restarts the broker whenever the file differs, add the lines to its template: " + toolsPage
 	}
 	return append(found, lost)
+}
+
+// protectionFindings looks at the file, which shows what Lockstep's lines override, and what the next start will bring.
+func (b *localBroker) protectionFindings() (found []Finding) {
+	if b.file == nil {
+		return nil
+	}
+
+	v := b.service.JudgeProtections(b.file, b.node)
+	for _, name := range slices.Sorted(maps.Keys(v.Added)) {
+		found = append(found, b.unenforced(Error, name, v.Added[name]+" The broker will not start with this file."))
+	}
+	for _, name := range slices.Sorted(maps.Keys(v.Earlier)) {
+		found = append(found, b.unenforced(Warning, name, v.Earlier[name]))
+	}
+	return found
+}
+
+func (b *localBroker) unenforced(severity Severity, name, why string) Finding {
+	return Finding{Check: brokerFileName, Severity: severity, What: fmt.Sprintf("%s has the protection %q, and the node does not enforce it", shell.Quote(b.file.Path), name),
+		Why: why, Next: setup.ProtectionAdvice}
 }
 
 func (b *localBroker) unitFindings() []Finding {

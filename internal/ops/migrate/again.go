@@ -16,6 +16,9 @@ import (
 // maintain is the command on a machine whose node has a cluster. It adds the guard and the order if they are missing, gives the
 // broker's file its lines back, and says who has the clients' port.
 func (m *migration) maintain(ctx context.Context) error {
+	if len(m.GiveUp) > 0 && !m.ApplyProtections {
+		m.say("--give-up has no effect here without --apply-protections.")
+	}
 	m.say("The node has a cluster already, so there is nothing to migrate.")
 	if m.Config.Node.Witness {
 		return nil
@@ -28,6 +31,9 @@ func (m *migration) maintain(ctx context.Context) error {
 	s, err := m.findService(ctx)
 	if err != nil {
 		return fmt.Errorf("the broker is not found, so nothing is changed: %w", err)
+	}
+	if m.ApplyProtections {
+		return m.applyProtections(s)
 	}
 	if m.DryRun {
 		return m.describe(s, isBypassed)

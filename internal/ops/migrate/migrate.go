@@ -49,6 +49,10 @@ type Options struct {
 	// Closing names the broker's listeners that may end.
 	Closing []string
 
+	// ApplyProtections is for a node that has a cluster. GiveUp names the protections that it need not enforce.
+	ApplyProtections bool
+	GiveUp           []string
+
 	DryRun  bool
 	Timeout time.Duration // from the restart until a client is served
 }
@@ -93,6 +97,9 @@ func (m *migration) begin(ctx context.Context) error {
 		return err
 	} else if inUse {
 		return m.maintain(ctx)
+	}
+	if m.ApplyProtections {
+		return errors.New("--apply-protections is for a node that has a cluster: leave it out, because a migration keeps the protections by itself")
 	}
 	if err := m.check(ctx); err != nil {
 		return err

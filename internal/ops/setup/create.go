@@ -130,9 +130,6 @@ func Create(o Options, b *Broker) (string, error) {
 		return "", err
 	}
 	ofListeners, err := p.takeListeners(b, o)
-	if err == nil {
-		err = p.checkProtections(b, o.GiveUp)
-	}
 	if err != nil {
 		return "", err
 	}
@@ -148,7 +145,7 @@ func Create(o Options, b *Broker) (string, error) {
 		return "", err
 	}
 	notes = append(notes, p.resolveNames(o.Source.Resolve)...)
-	p.takeOverrides(o.Sets)
+	p.takeOverrides(o.Sets, o.GiveUp)
 	files, s, err := newSecrets(p, o.Certificates)
 	if err != nil {
 		return "", err
@@ -165,11 +162,11 @@ func Create(o Options, b *Broker) (string, error) {
 	notes = append(notes, p.putOtherSteps(files, o.Source)...)
 	steps := p.firstSteps(o, b, files, notes)
 	files[readmeFile] = []byte(steps)
-	files.putGivenUp(p.Nodes[0], o.GiveUp)
 	if files[planFile], err = p.encode(); err != nil {
 		return "", err
 	}
-	if err := files.create(o.Dir, p.checkConfigs); err != nil {
+	check := func(dir string) error { return cmp.Or(p.checkConfigs(dir), p.checkProtections(b, dir)) }
+	if err := files.create(o.Dir, check); err != nil {
 		return "", err
 	}
 	return steps, giveToCaller(o.Dir)
@@ -186,7 +183,10 @@ func (p *Plan) checkConfigs(dir string) error {
 }
 
 // takeOverrides adds the settings that come after those of the broker.
-func (p *Plan) takeOverrides(sets []string) {
+func (p *Plan) takeOverrides(sets, givenUp []string) {
+	if len(givenUp) > 0 {
+		p.Settings = append(p.Settings, givenUpKey+"="+strings.Join(givenUp, ","))
+	}
 	if p.Moved {
 		p.Settings = append(p.Settings, "topics.adopt="+configs.AdoptAll)
 	}

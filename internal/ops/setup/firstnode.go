@@ -32,6 +32,9 @@ func OpenFirstNode(o InstallOptions) (*FirstNode, error) {
 
 	if in.isInstalled() { // the operator may have edited the installed files
 		in.cfg, err = configs.Load(filepath.Join(in.dir, configFile), nil, nil)
+		if err == nil {
+			err = in.planGivenUp()
+		}
 		in.planBackup()
 	} else {
 		err = in.plan()

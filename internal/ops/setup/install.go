@@ -119,6 +119,9 @@ func (in *installer) plan() error {
 			return err
 		}
 	}
+	if err := in.planGivenUp(); err != nil {
+		return err
+	}
 	if err := in.planJoin(); err != nil {
 		return err
 	}

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"lockstep/configs"
+	"lockstep/internal/adopt/brokersettings"
 	"lockstep/internal/ops/kafkaconf"
 )
 
@@ -217,16 +217,8 @@ func (p *Plan) choosePorts(old []kafkaconf.Listener, offset int) error {
 	return nil
 }
 
-var notInNames = regexp.MustCompile(`[^A-Z0-9_]`)
-
-// nodeName returns the listener's name on the nodes, which allow fewer characters than Kafka. Clients never see it.
-func (l Listener) nodeName() string {
-	name := notInNames.ReplaceAllString(l.Name, "_")
-	if name[0] < 'A' || name[0] > 'Z' {
-		name = "L" + name
-	}
-	return name
-}
+// nodeName returns the listener's name on the nodes.
+func (l Listener) nodeName() string { return brokersettings.NodeListenerName(l.Name) }
 
 // addresses returns a listener's bind and advertised address on a node. Node 1 keeps the broker's addresses if other machines can
 // use them. A listener that was bound to one interface is not widened to all.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -15,16 +14,34 @@ import (
 	"lockstep/internal/adopt/ignored"
 	"lockstep/internal/kafkaconfig/synonyms"
 	"lockstep/internal/ops/kafkaconf"
-	"lockstep/internal/sys/smallfile"
 )
 
-// givenUpFile lists, in the folder of node 1, what the operator has given up at init. The broker is checked again when its file is
-// changed, because init may not have seen all of its settings.
-const givenUpFile = "given-up.txt"
+const givenUpKey = "broker.given_up"
 
-// checkProtections fails if the cluster would be less safe than the broker in a way that the operator has not accepted.
-func (p *Plan) checkProtections(b *Broker, givenUp []string) error {
-	lost := brokersettings.LostProtections(b.Settings, p.listenerNames())
+// compared describes a broker with these settings of the operator's. inEffect is nil before a migration.
+func compared(settings, inEffect kafkaconf.Properties, node configs.Config) brokersettings.Broker {
+	b := brokersettings.Broker{Settings: settings, InEffect: inEffect}
+	clients, _, _ := settings.Listeners() // editBrokerFile refuses a file whose listeners cannot be read
+	for _, l := range clients {
+		b.Listeners = append(b.Listeners, configs.Listener{Name: l.Name, Port: l.Bound.Port, Protocol: l.Protocol})
+	}
+
+	private := looseEndpoint(node.Broker.BootstrapServer).Port
+	isClients := slices.ContainsFunc(node.Listeners, func(l configs.Listener) bool { return l.Port == private }) // as in some containers
+	if !isClients && slices.ContainsFunc(b.Listeners, func(l configs.Listener) bool { return l.Port == private }) {
+		b.Listeners = nil
+	}
+	return b
+}
+
+// checkProtections fails if the cluster would be less safe than the broker in a way that the operator has not accepted. dir has
+// the nodes' folders.
+func (p *Plan) checkProtections(b *Broker, dir string) error {
+	node, err := configs.Read(filepath.Join(dir, p.Nodes[0].Folder(), configFile), nil, nil)
+	if err != nil {
+		return err
+	}
+	lost := brokersettings.Compare(compared(b.Settings, nil, node), node)
 	maps.Copy(lost, b.lostQuotas)
 
 	var private []string
@@ -37,7 +54,7 @@ func (p *Plan) checkProtections(b *Broker, givenUp []string) error {
 		lost["allowed_clients"] = "Rootless container engines and Docker Desktop hide the clients' addresses, so these private listeners " +
 			"would be open to the network: " + strings.Join(private, ", ") + ". Protect their ports with a firewall, or leave them out of --listeners."
 	}
-	return lost.Check(givenUp)
+	return lost.Check(node.Broker.GivenUp)
 }
 
 func (p *Plan) listenerNames() (names []string) {
@@ -47,49 +64,29 @@ func (p *Plan) listenerNames() (names []string) {
 	return names
 }
 
-func (t tree) putGivenUp(n Node, names []string) {
-	if len(names) > 0 {
-		t[filepath.Join(n.Folder(), givenUpFile)] = []byte(strings.Join(names, "\n") + "\n")
+// planGivenUp adds the names of the flag to the node's configuration.
+func (in *installer) planGivenUp() error {
+	known := in.cfg.Broker.GivenUp
+	if own, err := configs.Read(filepath.Join(in.dir, configFile), nil, nil); err == nil && in.installed() && !in.forcesNodeFiles() {
+		known = own.Broker.GivenUp
 	}
+	in.cfg.Broker.GivenUp = slices.Compact(slices.Sorted(slices.Values(slices.Concat(known, in.GiveUp))))
+	if !slices.ContainsFunc(in.GiveUp, func(name string) bool { return !slices.Contains(known, name) }) {
+		return nil
+	}
+	return in.editConfig(func(config []byte) ([]byte, error) {
+		return withValue(config, givenUpKey, list(in.cfg.Broker.GivenUp...), "")
+	})
 }
 
 // checkBrokerFile checks a file that is about to get Lockstep's lines. A broker without clients has only delete.topic.enable to
 // lose, which those lines override.
 func (in *installer) checkBrokerFile(settings kafkaconf.Properties) error {
-	if in.inService() {
-		return in.checkProtections(settings, brokersettings.Losses{})
+	lost := brokersettings.Compare(compared(settings, nil, in.cfg), in.cfg)
+	if !in.inService() {
+		maps.DeleteFunc(lost, func(name, _ string) bool { return name != synonyms.DeleteTopicEnable })
 	}
-	return in.checkLosses(settings, brokersettings.Losses{})
-}
-
-// checkProtections is the check of init, for the settings that the broker has when it is migrated. lost are further losses.
-func (in *installer) checkProtections(settings kafkaconf.Properties, lost brokersettings.Losses) error {
-	maps.Copy(lost, brokersettings.LostProtections(settings, takenOver(settings, in.cfg)))
-	return in.checkLosses(settings, lost)
-}
-
-// checkLosses adds delete.topic.enable to lost if the node would not keep it, and fails unless all of them are given up.
-func (in *installer) checkLosses(settings kafkaconf.Properties, lost brokersettings.Losses) error {
-	atInit, err := smallfile.Read(filepath.Join(in.Folder, givenUpFile))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-
-	if disablesDeletion(settings) && in.cfg.Topics.DeleteTopicEnable {
-		lost[synonyms.DeleteTopicEnable] = "Clients could delete topics. To prevent that, set topics.delete_topic_enable: false in " + configFile + "."
-	}
-	return lost.Check(append(strings.Fields(string(atInit)), in.GiveUp...))
-}
-
-// takenOver returns the names of the broker's listeners whose ports the node has.
-func takenOver(settings kafkaconf.Properties, node configs.Config) (names []string) {
-	clients, _, _ := settings.Listeners() // editBrokerFile refuses a file whose listeners cannot be read
-	for _, own := range clients {
-		if slices.ContainsFunc(node.Listeners, func(l configs.Listener) bool { return l.Port == own.Bound.Port }) {
-			names = append(names, own.Name)
-		}
-	}
-	return names
+	return lost.Check(nil)
 }
 
 // CheckProtections fails if the running broker or its file has a protection that the cluster would not keep, unless the operator
@@ -106,5 +103,6 @@ func (n *FirstNode) CheckProtections(ctx context.Context, f *BrokerFile, b ignor
 
 	settings := resolvedSettings(f.raw)
 	maps.Copy(settings, running)
-	return n.in.checkProtections(settings, lost)
+	maps.Copy(lost, brokersettings.Compare(compared(settings, nil, n.in.cfg), n.in.cfg))
+	return lost.Check(n.in.cfg.Broker.GivenUp)
 }

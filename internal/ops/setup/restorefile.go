@@ -14,6 +14,7 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/adopt/brokersettings"
+	"lockstep/internal/kafkaconfig/synonyms"
 	"lockstep/internal/ops/kafkaconf"
 	"lockstep/internal/sys/smallfile"
 )
@@ -217,7 +218,7 @@ func isLocksteps(key, value string, earlier []kafkaconf.Properties, node configs
 	}
 
 	switch {
-	case slices.Contains(addressKeys, key), strings.HasPrefix(key, kafkaconf.Prefix(ownListener)):
+	case slices.Contains(addressKeys, key), key == synonyms.DeletionDisabled, strings.HasPrefix(key, kafkaconf.Prefix(ownListener)):
 		return true
 	case certificateKey.MatchString(key):
 		return node.Broker.ClientCertificates.Enabled()

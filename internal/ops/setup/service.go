@@ -195,7 +195,7 @@ func (s BrokerService) Release() error {
 	for _, c := range s.hidingDefaultOrder() {
 		paths = append(paths, c.path)
 	}
-	if err := removeAll(append(paths, s.stored(linesSuffix), s.stored(".json"))...); err != nil {
+	if err := removeAll(append(paths, s.stored(linesSuffix), s.stored(protectionsSuffix), s.stored(".json"))...); err != nil {
 		return err
 	}
 

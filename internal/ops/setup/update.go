@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"lockstep/configs"
+	"lockstep/internal/adopt/brokersettings"
 	"lockstep/internal/ops/container"
 	"lockstep/internal/ops/kafkaconf"
 )
@@ -45,6 +46,9 @@ func Update(ctx context.Context, o UpdateOptions) (string, error) {
 
 	var secrets []byte
 	if in.UsesProjectDefinition() && in.Broker.Kind() == "" {
+		if err := checkProject(m, cfg); err != nil {
+			return "", err
+		}
 		in.Notes = append(in.Notes, followSettings(in.Broker, m, cfg)...)
 		secrets = fitLines(in.Broker, &m, filepath.Join(dir, secretsFile))
 	}
@@ -111,13 +115,22 @@ func (o UpdateOptions) checkProgram(ctx context.Context, m container.Migration) 
 	return err
 }
 
+// checkProject refuses a protection in the user's files that the node would not enforce. The node cannot see those that the
+// override hides.
+func checkProject(m container.Migration, node configs.Config) error {
+	inEffect := maps.Clone(m.Settings)
+	maps.Copy(inEffect, m.NewSettings)
+
+	lost := brokersettings.Compare(compared(m.Settings, inEffect, node), node)
+	return lost.CheckWith(nil, func(names []string) string {
+		return fmt.Sprintf("add %s to %s in %s", strings.Join(names, ", "), givenUpKey, m.Config)
+	})
+}
+
 // followSettings brings up to date those of m.NewSettings that repeat a part of the user's settings. It returns notes on the rest.
 func followSettings(b *container.Broker, m container.Migration, cfg configs.Config) (notes []string) {
 	if m.Settings[keyAuthorizer] != "" && m.NewSettings["super.users"] == "" {
 		notes = append(notes, "Your files add an authorizer, which only this broker gets. Before docker compose up, follow docs/operating/security.md#the-authorizer.")
-	}
-	if disablesDeletion(m.Settings) && cfg.Topics.DeleteTopicEnable {
-		notes = append(notes, "Your files have delete.topic.enable=false, but clients can delete topics. Set topics.delete_topic_enable: false on the nodes.")
 	}
 
 	authorizes := m.Settings[keyAuthorizer] != "" || m.NewSettings["super.users"] != ""

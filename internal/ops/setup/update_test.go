@@ -168,6 +168,9 @@ func TestUpdateFollowsTheBrokersService(t *testing.T) {
 	s.refuses("--service")
 
 	s.options.Service = "bus"
+	s.refuses("The broker asks for SSL, and the node would serve port")
+
+	s.edit(s.options.Config, "\nbroker:\n", "\nbroker:\n  given_up: [listeners]\n")
 	said := s.update()
 	broker := s.services()["bus"]
 	if !slices.Equal(broker.Command, []string{"/first", "/start"}) || !slices.Equal(published(broker), []string{"127.0.0.1:9998"}) ||
@@ -342,7 +345,8 @@ func TestNodeTakesNoStaticAddressOfOthers(t *testing.T) {
 func TestUpdateFindsDeletionThatOnlyTheProjectForbids(t *testing.T) {
 	s := newMovedSite(t, shopCompose, container.OverrideFile)
 	s.edit(s.Source.File, "KAFKA_NUM_PARTITIONS: 6", `KAFKA_DELETE_TOPIC_ENABLE: "false"`)
-	if said := s.update(); !strings.Contains(said, "topics.delete_topic_enable") {
-		t.Error(said)
-	}
+	s.refuses("set topics.delete_topic_enable: false")
+
+	s.edit(s.options.Config, "\nbroker:\n", "\nbroker:\n  given_up: [delete.topic.enable]\n")
+	s.update()
 }

@@ -11,6 +11,13 @@ const (
 	AccessRefused      Kind = "access-refused"
 	AccessDiffers      Kind = "access-differs"
 	HostACLs           Kind = "host-acls"
+	ProtectionAdded    Kind = "protection-added"
+	ProtectionIgnored  Kind = "protection-ignored"
+)
+
+const (
+	applyProtections = "under systemd, run sudo lockstep migrate --apply-protections on that machine; otherwise change the node's settings as the message says, and restart it"
+	laterProtections = "docs/operating/security.md#protections-that-you-add-to-a-broker"
 )
 
 var ofAccess = []Description{
@@ -41,4 +48,8 @@ var ofAccess = []Description{
 	{HostACLs, Warning, "ACLs that name client hosts do not work as written, because a broker sees its node's address instead of the client's.",
 		"rewrite those ACLs for users instead of hosts",
 		"docs/operating/security.md#hosts-in-acls"},
+	{ProtectionAdded, Problem, "A node serves no client, because a protection was added to its broker, and the node does not enforce it.",
+		applyProtections, laterProtections},
+	{ProtectionIgnored, Warning, "A node does not enforce a protection that its broker has had all along.",
+		applyProtections, laterProtections},
 }

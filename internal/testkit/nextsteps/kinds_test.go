@@ -59,6 +59,8 @@ var notShown = map[finding.Kind]string{
 	finding.Leaving:              "lockstep leave hands the cluster's state to a real broker",
 	finding.Exchanging:           "lockstep exchange works on two real brokers",
 	finding.TopicDefaults:        "the fake brokers have no configs",
+	finding.ProtectionAdded:      "the fake brokers have no configs",
+	finding.ProtectionIgnored:    "the fake brokers have no configs",
 	finding.LogOutputBlocked:     "the simulated nodes write their logs to no output",
 	finding.OldRelease:           "it needs a binary from before 1.0.0",
 	finding.Other:                "only a newer release sends a kind that this one does not know",

@@ -51,6 +51,9 @@ const (
 	Redpanda Weakness = "redpanda"
 )
 
+// Setting makes the broker report a line of its file. With an empty value, it hides the value, as Kafka does for an unknown name.
+func Setting(name, value string) Weakness { return Weakness(name + "=" + value) }
+
 // All are the weaknesses that one existing broker has or had.
 var All = []Weakness{Sequences, Silent, Disorder, Codecs, NoTopicIDs, NoDelete, KeepsOffsets, NoSettings, WaitsEach, NoTimeSearch, ShortResponses}
 

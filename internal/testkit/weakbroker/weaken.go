@@ -3,6 +3,7 @@ package weakbroker
 import (
 	"encoding/binary"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -60,8 +61,8 @@ func (f *Front) weaken(req kmsg.Request) func(kmsg.Response) {
 	case *kmsg.IncrementalAlterConfigsRequest:
 		return f.alterConfigs
 	case *kmsg.DescribeConfigsRequest:
-		if f.weak[LaxAuthorizer] {
-			return nameAuthorizer
+		if lines := f.settings(); lines != nil {
+			return func(resp kmsg.Response) { addSettings(resp, lines) }
 		}
 	case *kmsg.FindCoordinatorRequest, *kmsg.DescribeClientQuotasRequest:
 		if f.weak[ShortResponses] {
@@ -71,14 +72,31 @@ func (f *Front) weaken(req kmsg.Request) func(kmsg.Response) {
 	return nil
 }
 
-func nameAuthorizer(resp kmsg.Response) {
-	setting := kmsg.NewDescribeConfigsResponseResourceConfig()
-	setting.Name, setting.Value, setting.Source = "authorizer.class.name", new("example.LaxAuthorizer"), kmsg.ConfigSourceStaticBrokerConfig
+func (f *Front) settings() (all []kmsg.DescribeConfigsResponseResourceConfig) {
+	for w := range f.weak {
+		if w == LaxAuthorizer {
+			w = Setting("authorizer.class.name", "example.LaxAuthorizer")
+		}
+		name, value, isSetting := strings.Cut(string(w), "=")
+		if !isSetting {
+			continue
+		}
 
+		setting := kmsg.NewDescribeConfigsResponseResourceConfig()
+		setting.Name, setting.Source, setting.IsSensitive = name, kmsg.ConfigSourceStaticBrokerConfig, value == ""
+		if value != "" {
+			setting.Value = &value
+		}
+		all = append(all, setting)
+	}
+	return all
+}
+
+func addSettings(resp kmsg.Response, settings []kmsg.DescribeConfigsResponseResourceConfig) {
 	resources := resp.(*kmsg.DescribeConfigsResponse).Resources
 	for i := range resources {
 		if r := &resources[i]; r.ResourceType == kmsg.ConfigResourceTypeBroker && r.ResourceName != "" {
-			r.Configs = append(r.Configs, setting)
+			r.Configs = append(r.Configs, settings...)
 		}
 	}
 }
