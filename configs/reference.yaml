@@ -99,6 +99,10 @@ ssl:
   # This setting only decides who may connect. To use the certificate as the principal
   # in the broker's ACLs, also set broker.client_certificates.
   client_auth: none
+  # A file with the revocation lists of the clients' CAs, as PEM, or as DER if there is
+  # only one. The node refuses a revoked certificate, and one whose CA has no list in
+  # the file. It reads the file again when it changes. At most 4 MiB.
+  crl_file: ""
 
 scram:
   # A file with the key that encrypts the passwords of SCRAM users in the Raft log.

@@ -29,7 +29,7 @@ func (c Config) Shared(members ...netip.Addr) string {
 	}
 	if !c.Node.Witness {
 		lines = append(lines, c.sharedListeners(members)...)
-		lines = append(lines, c.sharedFloating())
+		lines = append(lines, c.sharedFloating(), "ssl.crl_file="+map[bool]string{true: "set", false: "not set"}[c.SSL.CRLFile != ""])
 	}
 	return strings.Join(lines, "\n")
 }

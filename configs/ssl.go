@@ -8,6 +8,7 @@ import "fmt"
 type SSL struct {
 	TLS        `yaml:",inline"`
 	ClientAuth string `yaml:"client_auth"`
+	CRLFile    string `yaml:"crl_file"`
 }
 
 // Values of ssl.client_auth.
@@ -41,6 +42,8 @@ func (c Config) validateTrust(p *problems) {
 			"no listener is called SSL or SASL_SSL, so nothing would be encrypted", "rename a listener, name it in listener_security_protocol_map, or remove ssl")
 	case s.ClientAuth != ClientAuthNone && s.CAFile == "":
 		p.add("ssl.client_auth", s.ClientAuth, "no CA is trusted for client certificates", "set ssl.ca_file")
+	case s.ClientAuth == ClientAuthNone && s.CRLFile != "":
+		p.add("ssl.client_auth", s.ClientAuth, "ssl.crl_file is set, and clients are asked for no certificate", "set it to required, or remove ssl.crl_file")
 	}
 }
 

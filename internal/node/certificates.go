@@ -55,7 +55,14 @@ func (c certificates) expiry() (warnings []string, err error) {
 	c.Watch.Open()
 	c.Watch.Close()
 
-	expired, warnings := finding.Messages(c.Watch.Findings())
+	found := slices.Clone(c.Watch.Findings())
+	for i, f := range found {
+		if f.Kind == finding.RevocationListOutdated { // the node still starts, and serves its clients
+			found[i] = f.As(finding.Warning)
+		}
+	}
+
+	expired, warnings := finding.Messages(found)
 	for _, problem := range expired {
 		err = errors.Join(err, errors.New(problem))
 	}
@@ -73,20 +80,30 @@ func (c certificates) secureListeners(cfg configs.Config, listeners []server.Lis
 		}
 		if files == nil {
 			var err error
-			files, err = c.load("ssl", cfg.SSL.TLS, cfg.SSL.ClientAuth)
+			files, err = c.load("ssl", cfg.SSL)
 			if err != nil {
 				return err
 			}
+			c.AddCheck(func(now time.Time) []finding.Finding { return outdatedList(files, now) })
 		}
 		listeners[i].TLS = files.Config()
 	}
 	return nil
 }
 
+func outdatedList(files *tlsfiles.Server, now time.Time) []finding.Finding {
+	issuer, due := files.OutdatedList(now)
+	if due.IsZero() {
+		return nil
+	}
+	return []finding.Finding{finding.New(finding.RevocationListOutdated, "the revocation list of %.100q in ssl.crl_file was due to be replaced on %s UTC",
+		issuer, due.UTC().Format(time.DateTime))}
+}
+
 // load reads the TLS files of a section of the configuration. It logs when new files
 // replace them.
-func (c certificates) load(section string, t configs.TLS, clientAuth string) (*tlsfiles.Server, error) {
-	f := tlsfiles.Files{CertFile: t.CertFile, KeyFile: t.KeyFile, CAFile: t.CAFile, ClientAuth: clientAuth}
+func (c certificates) load(section string, t configs.SSL) (*tlsfiles.Server, error) {
+	f := tlsfiles.Files{CertFile: t.CertFile, KeyFile: t.KeyFile, CAFile: t.CAFile, CRLFile: t.CRLFile, ClientAuth: t.ClientAuth}
 	s, err := tlsfiles.Load(f, func(err error) {
 		if err != nil {
 			c.log.Error("new TLS files cannot be used; the previous certificate stays in use", "of", section, "error", err,
@@ -142,7 +159,7 @@ func (c certificates) certified(b configs.Broker) (func(*x509.Certificate) (stri
 	if !cc.Enabled() {
 		return nil, nil
 	}
-	ca, err := c.load(section, configs.TLS{CertFile: cc.CACertFile, KeyFile: cc.CAKeyFile}, tlsfiles.ClientAuthNone)
+	ca, err := c.load(section, configs.SSL{TLS: configs.TLS{CertFile: cc.CACertFile, KeyFile: cc.CAKeyFile}})
 	if err != nil {
 		return nil, err
 	}
@@ -172,7 +189,7 @@ func (c certificates) adminTLS(cfg configs.TLS) (*tls.Config, error) {
 	if cfg.CAFile != "" {
 		clientAuth = tlsfiles.ClientAuthRequested
 	}
-	files, err := c.load("admin.tls", cfg, clientAuth)
+	files, err := c.load("admin.tls", configs.SSL{TLS: cfg, ClientAuth: clientAuth})
 	if err != nil {
 		return nil, err
 	}

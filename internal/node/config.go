@@ -42,7 +42,7 @@ func raftConfig(cfg configs.Config, version string, certs certificates, log hclo
 	}
 	var secure func() *tls.Config
 	if t := cfg.Raft.TLS; t.Enabled() {
-		files, err := certs.load("raft.tls", t, tlsfiles.ClientAuthRequired)
+		files, err := certs.load("raft.tls", configs.SSL{TLS: t, ClientAuth: tlsfiles.ClientAuthRequired})
 		if err != nil {
 			return raftnode.Config{}, err
 		}

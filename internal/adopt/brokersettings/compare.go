@@ -25,13 +25,17 @@ type Broker struct {
 	Listeners []configs.Listener
 	// InEffect are the settings with which the broker runs behind its node. They are nil before a migration.
 	InEffect map[string]string
+	// Java has the properties of its JVM, as far as they are known.
+	Java map[string]string
 }
 
 // Compare returns the protections of a broker that its node does not enforce, except those in broker.given_up. Every command
 // and the node itself decide with it.
 func Compare(b Broker, node configs.Config) Losses {
 	lost := LostProtections(b.Settings, b.takenOver(node))
-	if !slices.ContainsFunc(node.Listeners, configs.Listener.Encrypted) {
+	if slices.ContainsFunc(node.Listeners, configs.Listener.Encrypted) {
+		maps.Copy(lost, b.lostOfJava(node))
+	} else {
 		maps.DeleteFunc(lost, func(key, _ string) bool { return strings.Contains(key, "ssl.") || key == keySecurityProviders })
 	}
 	if why := b.weakerListener(node); why != "" {
@@ -172,7 +176,7 @@ var ofAnyListener = regexp.MustCompile(`^listener\.name\.[^.]+\.`)
 // Protections returns what the broker sets of each protection, by the names that Compare uses. It does not depend on a node, and
 // has no secrets.
 func (b Broker) Protections() map[string]string {
-	values := make(map[string]string)
+	values := b.javaProtections()
 	for _, key := range slices.Sorted(maps.Keys(b.Settings)) {
 		switch name := ofAnyListener.ReplaceAllString(key, ""); {
 		case name == KeyClientAuth:

@@ -47,6 +47,24 @@ func TestEveryProtectionIsComparedAndRecorded(t *testing.T) {
 	}
 }
 
+func TestJavasOptionsAreProtections(t *testing.T) {
+	const revocation, asks = CheckRevocation + "=true", "ssl.client_auth=required "
+	for _, c := range []struct{ java, node, want string }{
+		{revocation, asks, CheckRevocation},
+		{revocation, asks + "ssl.crl_file=/etc/lockstep/crl.pem", ""},
+		{revocation, "", ""},
+		{CheckRevocation + "=false com.sun.security.enableCRLDP=true networkaddress.cache.ttl=1", asks, ""},
+		{"jdk.tls.disabledAlgorithms=TLSv1.2", "", "jdk.tls.disabledAlgorithms"},
+		{"jdk.tls.disabledAlgorithms=TLSv1.2", "listeners=PLAINTEXT://:9092", ""},
+	} {
+		b := Broker{Java: pairs(c.java)}
+		lost := Compare(b, nodeWith(t, c.node))
+		if got := strings.Join(slices.Sorted(maps.Keys(lost)), " "); got != c.want || got != "" && b.Protections()[got] == "" {
+			t.Errorf("%+v: lost %v, recorded %v", c, lost, b.Protections())
+		}
+	}
+}
+
 func TestCompare(t *testing.T) {
 	const reissues = "ssl.client_auth=requested broker.client_certificates.server=localhost:1 broker.client_certificates.ca_cert_file=a"
 	for _, c := range []struct{ settings, listeners, node, want string }{

@@ -53,7 +53,7 @@ var protections = []row{
 const (
 	tlsOfNodes = "TLS ends at the node, which offers TLS 1.2 and 1.3 with Go's cipher suites. Upgrade clients that need others; if fewer are " +
 		"required, restrict them in the clients."
-	tlsWithoutJava = "TLS ends at the node, which runs no Java code for it and checks no revocation. Check that the PEM files in each folder's " +
+	tlsWithoutJava = "TLS ends at the node, which runs no Java code for it, and checks revocation only with ssl.crl_file. Check that the PEM files in each folder's " +
 		"tls are what clients need."
 )
 

@@ -225,6 +225,14 @@ const jaasOption = "-Djava.security.auth.login.config="
 
 var jaasFile = regexp.MustCompile(regexp.QuoteMeta(jaasOption) + `["']?([^\s"']+)`)
 
+// JavaProperties returns the properties of the broker's JVM, as far as they are known.
+func (b *Broker) JavaProperties() kafkaconf.Properties {
+	if b.docker != nil {
+		return kafkaconf.JavaProperties(b.ProviderInputs(), strings.Fields(b.docker.kafkaCommand)...)
+	}
+	return kafkaconf.JavaProperties(b.ProviderInputs())
+}
+
 // JAAS returns the text of the broker's JAAS file, or "" if it has none.
 func (b *Broker) JAAS() (string, error) {
 	options := strings.Join([]string{b.Env["KAFKA_OPTS"], b.Env["JAVA_TOOL_OPTIONS"], b.Env["KAFKA_HEAP_OPTS"]}, " ")

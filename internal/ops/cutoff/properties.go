@@ -1,6 +1,7 @@
 package cutoff
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -49,4 +50,43 @@ func PropertiesFile(pid int) (string, error) {
 
 	dir, err := os.Readlink(procFile(pid, "cwd"))
 	return filepath.Join(dir, args[i+1]), err
+}
+
+// Invocation returns the command line and the environment of the Kafka process that was started with a server.properties, or nil.
+// Only root and the broker's user get the environment.
+func Invocation(path string) (args []string, env map[string]string) {
+	want, err := os.Stat(path)
+	if err != nil {
+		return nil, nil
+	}
+
+	processes, _ := procfs.AllProcs() // without /proc, no process is found
+	for _, p := range processes {
+		if !isKafka(p) || !runsWith(p.PID, want) {
+			continue
+		}
+
+		args, _ = p.CmdLine()
+		variables, _ := p.Environ()
+		env = make(map[string]string)
+		for _, variable := range variables {
+			name, value, _ := strings.Cut(variable, "=")
+			env[name] = value
+		}
+		return args, env
+	}
+	return nil, nil
+}
+
+// runsWith looks at the process's own file system if it may, because the same path means another file in a container.
+func runsWith(pid int, want os.FileInfo) bool {
+	path, err := PropertiesFile(pid)
+	if err != nil {
+		return false
+	}
+	got, err := os.Stat(filepath.Join(procFile(pid, "root"), path))
+	if errors.Is(err, os.ErrPermission) {
+		got, err = os.Stat(path)
+	}
+	return err == nil && os.SameFile(got, want)
 }

@@ -128,7 +128,7 @@ func (b *localBroker) protectionFindings() (found []Finding) {
 }
 
 func (b *localBroker) unenforced(severity Severity, name, why string) Finding {
-	return Finding{Check: brokerFileName, Severity: severity, What: fmt.Sprintf("%s has the protection %q, and the node does not enforce it", shell.Quote(b.file.Path), name),
+	return Finding{Check: brokerFileName, Severity: severity, What: fmt.Sprintf("the broker has the protection %q, and the node does not enforce it", name),
 		Why: why, Next: setup.ProtectionAdvice}
 }
 

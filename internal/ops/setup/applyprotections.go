@@ -34,7 +34,7 @@ func (s BrokerService) PlanProtections(givenUp []string) (u ProtectionUpdate, er
 		u.Sets = append(u.Sets, givenUpKey+"="+strings.Join(node.Broker.GivenUp, ","))
 	}
 
-	b := f.compared(node)
+	b := f.compared(runningJava(f.Path), node)
 	lost, sets := brokersettings.Compare(b, node), brokersettings.NodeSettings(b, node)
 	for _, name := range slices.Sorted(maps.Keys(sets)) {
 		if lost[name] == "" {

@@ -48,6 +48,7 @@ func readContainer(ctx context.Context, s Source, raw []byte) (*Broker, error) {
 		return nil, err
 	}
 	b, err := newBroker(written, c.ProviderInputs())
+	b.java = c.JavaProperties()
 	if b.Container = c; err == nil && c.Kind() != "" {
 		err = b.setKind(c.Kind())
 	}

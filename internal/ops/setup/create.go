@@ -150,7 +150,8 @@ func Create(o Options, b *Broker) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	notes = slices.Concat(notes, p.kindNotes(), ofListeners, ofLogins, p.readStores(b, files), p.backupNotes(), p.advice(b), p.clientNameNotes(p.Nodes...))
+	notes = slices.Concat(notes, p.kindNotes(), ofListeners, ofLogins, p.readStores(b, files), p.backupNotes(), p.advice(b), p.revocationNote(b),
+		p.clientNameNotes(p.Nodes...))
 	for _, n := range p.Nodes {
 		folder, more, err := p.folder(n, s, files)
 		if err != nil {

@@ -156,3 +156,29 @@ func TestClientCertificatesForAnAuthorizerAreNotApplied(t *testing.T) {
 	_, err := s.service().PlanProtections(nil)
 	wantError(t, err, "security.md#clients-with-certificates")
 }
+
+func TestBrokerDoesNotStartWithAnAddedOptionOfJava(t *testing.T) {
+	asking := brokerWithTLS(t) + "ssl.client.auth=required\nlog.dirs=" + t.TempDir() + "\n"
+	s := started(t, asking)
+	security := write(t, filepath.Join(t.TempDir(), "java.security"), "networkaddress.cache.ttl=1\n")
+	t.Setenv("KAFKA_OPTS", "-Xmx1g -Djava.security.properties=="+security)
+	s.mustStartWith(asking)
+
+	write(t, security, "jdk.certpath.disabledAlgorithms=RSA keySize < 3072\n")
+	wantError(t, s.guard(), "jdk.certpath.disabledAlgorithms")
+
+	t.Setenv("KAFKA_OPTS", `-Dcom.sun.security.enableCRLDP=true "-Dcom.sun.net.ssl.checkRevocation=true"`)
+	wantError(t, s.guard(), "set ssl.crl_file")
+}
+
+func TestInitFindsRevocationInAComposeFile(t *testing.T) {
+	checking := strings.NewReplacer("PLAINTEXT:PLAINTEXT", "PLAINTEXT:SSL", "KAFKA_NUM_PARTITIONS: 6", "KAFKA_SSL_CLIENT_AUTH: required",
+		"-Dprice=$$5", "-Dcom.sun.net.ssl.checkRevocation=true").Replace(shopCompose)
+	s := newComposeSite(t, checking)
+	wantError(t, s.try(), "--give-up com.sun.net.ssl.checkRevocation")
+
+	s.Sets = append(s.Sets, "ssl.crl_file=/etc/lockstep/tls/crl.pem")
+	if steps := textOf(filepath.Join(s.create().Dir, readmeFile)); !strings.Contains(steps, "checkRevocation") {
+		t.Errorf("the option may stay:\n%s", steps)
+	}
+}

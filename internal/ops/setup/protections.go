@@ -19,8 +19,8 @@ import (
 const givenUpKey = "broker.given_up"
 
 // compared describes a broker with these settings of the operator's. inEffect is nil before a migration.
-func compared(settings, inEffect kafkaconf.Properties, node configs.Config) brokersettings.Broker {
-	b := brokersettings.Broker{Settings: settings, InEffect: inEffect}
+func compared(settings, inEffect, java kafkaconf.Properties, node configs.Config) brokersettings.Broker {
+	b := brokersettings.Broker{Settings: settings, InEffect: inEffect, Java: java}
 	clients, _, _ := settings.Listeners() // editBrokerFile refuses a file whose listeners cannot be read
 	for _, l := range clients {
 		b.Listeners = append(b.Listeners, configs.Listener{Name: l.Name, Port: l.Bound.Port, Protocol: l.Protocol})
@@ -41,7 +41,7 @@ func (p *Plan) checkProtections(b *Broker, dir string) error {
 	if err != nil {
 		return err
 	}
-	lost := brokersettings.Compare(compared(b.Settings, nil, node), node)
+	lost := brokersettings.Compare(compared(b.Settings, nil, b.java, node), node)
 	maps.Copy(lost, b.lostQuotas)
 
 	var private []string
@@ -55,6 +55,14 @@ func (p *Plan) checkProtections(b *Broker, dir string) error {
 			"would be open to the network: " + strings.Join(private, ", ") + ". Protect their ports with a firewall, or leave them out of --listeners."
 	}
 	return lost.Check(node.Broker.GivenUp)
+}
+
+// revocationNote is for a broker whose JVM checks revocation, which ssl.crl_file takes over.
+func (p *Plan) revocationNote(b *Broker) []string {
+	if !p.Moved || p.certified() == nil || !brokersettings.ChecksRevocation(b.java) {
+		return nil
+	}
+	return []string{"The broker's JVM has -D" + brokersettings.CheckRevocation + ". " + brokersettings.RevocationOnBroker}
 }
 
 func (p *Plan) listenerNames() (names []string) {
@@ -82,7 +90,7 @@ func (in *installer) planGivenUp() error {
 // checkBrokerFile checks a file that is about to get Lockstep's lines. A broker without clients has only delete.topic.enable to
 // lose, which those lines override.
 func (in *installer) checkBrokerFile(settings kafkaconf.Properties) error {
-	lost := brokersettings.Compare(compared(settings, nil, in.cfg), in.cfg)
+	lost := brokersettings.Compare(compared(settings, nil, runningJava(in.BrokerFile), in.cfg), in.cfg)
 	if !in.inService() {
 		maps.DeleteFunc(lost, func(name, _ string) bool { return name != synonyms.DeleteTopicEnable })
 	}
@@ -103,6 +111,6 @@ func (n *FirstNode) CheckProtections(ctx context.Context, f *BrokerFile, b ignor
 
 	settings := resolvedSettings(f.raw)
 	maps.Copy(settings, running)
-	maps.Copy(lost, brokersettings.Compare(compared(settings, nil, n.in.cfg), n.in.cfg))
+	maps.Copy(lost, brokersettings.Compare(compared(settings, nil, runningJava(f.Path), n.in.cfg), n.in.cfg))
 	return lost.Check(n.in.cfg.Broker.GivenUp)
 }

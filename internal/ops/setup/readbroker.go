@@ -55,6 +55,7 @@ type Broker struct {
 	kindGiven bool // by the operator
 
 	lostQuotas brokersettings.Losses
+	java       kafkaconf.Properties // of its JVM, if that is known
 }
 
 const askTimeout = 10 * time.Second
@@ -95,6 +96,7 @@ func readSettings(ctx context.Context, s Source) (*Broker, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--broker-config %s: %w", s.File, err)
 	}
+	b.java = runningJava(s.File)
 	if kafkaconf.HidesFirstSetting(raw) {
 		b.notes = append(b.notes, "The broker's file begins with a byte order mark, so Kafka ignores the setting in its first line, and init does not. Save it as UTF-8 without that mark, or delete the line and run init again.")
 	}

@@ -19,7 +19,7 @@ import (
 func TryNode(cfg configs.Config, names []string, resolve func(string) ([]string, error)) error {
 	b := cfg.Broker
 	files := []string{cfg.Admin.TokenFile, cfg.SCRAM.KeyFile, cfg.Backup.KeyFile, cfg.Backup.S3.CredentialsFile, b.SASL.PasswordFile,
-		b.ClientCertificates.CACertFile, b.ClientCertificates.CAKeyFile}
+		b.ClientCertificates.CACertFile, b.ClientCertificates.CAKeyFile, cfg.SSL.CRLFile}
 	for _, pair := range []configs.TLS{cfg.Raft.TLS, cfg.Admin.TLS, cfg.SSL.TLS, b.SSL} {
 		files = append(files, pair.CertFile, pair.KeyFile, pair.CAFile)
 	}

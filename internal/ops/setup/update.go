@@ -46,7 +46,7 @@ func Update(ctx context.Context, o UpdateOptions) (string, error) {
 
 	var secrets []byte
 	if in.UsesProjectDefinition() && in.Broker.Kind() == "" {
-		if err := checkProject(m, cfg); err != nil {
+		if err := checkProject(in.Broker, m, cfg); err != nil {
 			return "", err
 		}
 		in.Notes = append(in.Notes, followSettings(in.Broker, m, cfg)...)
@@ -117,11 +117,11 @@ func (o UpdateOptions) checkProgram(ctx context.Context, m container.Migration) 
 
 // checkProject refuses a protection in the user's files that the node would not enforce. The node cannot see those that the
 // override hides.
-func checkProject(m container.Migration, node configs.Config) error {
+func checkProject(b *container.Broker, m container.Migration, node configs.Config) error {
 	inEffect := maps.Clone(m.Settings)
 	maps.Copy(inEffect, m.NewSettings)
 
-	lost := brokersettings.Compare(compared(m.Settings, inEffect, node), node)
+	lost := brokersettings.Compare(compared(m.Settings, inEffect, b.JavaProperties(), node), node)
 	return lost.CheckWith(nil, func(names []string) string {
 		return fmt.Sprintf("add %s to %s in %s", strings.Join(names, ", "), givenUpKey, m.Config)
 	})

@@ -45,6 +45,7 @@ type Source struct {
 type Watch struct {
 	log     hclog.Logger
 	sources []Source
+	checks  []func(now time.Time) []finding.Finding
 	cancel  context.CancelFunc // nil before Open
 	wg      sync.WaitGroup
 	logged  map[string]time.Time // by a finding's text; only check uses it
@@ -63,6 +64,11 @@ func New(log hclog.Logger) *Watch { return &Watch{log: log} }
 
 // Add is called before Open.
 func (w *Watch) Add(s Source) { w.sources = append(w.sources, s) }
+
+// AddCheck adds findings about another file that expires. It is called before Open.
+func (w *Watch) AddCheck(check func(now time.Time) []finding.Finding) {
+	w.checks = append(w.checks, check)
+}
 
 // Open checks now, and from then on regularly.
 func (w *Watch) Open() {
@@ -107,6 +113,9 @@ func (w *Watch) check(now time.Time) {
 			logged[text] = now
 			w.log.Log(level, event, "of", source.Name, "subject", cert.Subject.String(), "end", end, "next", source.Next)
 		}
+	}
+	for _, check := range w.checks {
+		s.findings = append(s.findings, check(now)...)
 	}
 	w.logged = logged
 	w.seen.Set(s)

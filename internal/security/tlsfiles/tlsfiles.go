@@ -27,6 +27,7 @@ const (
 // Files names a server's PEM files. CAFile may be empty if clients need no certificate.
 type Files struct {
 	CertFile, KeyFile, CAFile string
+	CRLFile                   string // revocation lists for the clients' certificates; may be empty
 	ClientAuth                string // empty: none
 }
 
@@ -50,6 +51,8 @@ type Server struct {
 type content struct {
 	config     *tls.Config
 	chain, cas []*x509.Certificate
+
+	revocations *revocations // nil without a CRLFile
 }
 
 // Load reads the files. When changed files are invalid, the server calls report with the
@@ -117,6 +120,9 @@ func (s *Server) names() []string {
 	if s.auth != tls.NoClientCert {
 		names = append(names, s.files.CAFile)
 	}
+	if s.files.CRLFile != "" {
+		names = append(names, s.files.CRLFile)
+	}
 	return names
 }
 
@@ -151,6 +157,12 @@ func (s *Server) read() (*content, error) {
 			return nil, err
 		}
 		c.config.ClientCAs = Pool(c.cas)
+	}
+	if s.files.CRLFile != "" {
+		if c.revocations, err = readRevocations(s.files.CRLFile); err != nil {
+			return nil, err
+		}
+		c.config.VerifyConnection = c.revocations.verify
 	}
 	return c, nil
 }

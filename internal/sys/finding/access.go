@@ -13,6 +13,8 @@ const (
 	HostACLs           Kind = "host-acls"
 	ProtectionAdded    Kind = "protection-added"
 	ProtectionIgnored  Kind = "protection-ignored"
+
+	RevocationListOutdated Kind = "revocation-list-outdated"
 )
 
 const (
@@ -36,6 +38,9 @@ var ofAccess = []Description{
 	{CertificateExpires, Warning, "A certificate will expire soon.",
 		"renew it",
 		"docs/operating/certificates.md#renew-them"},
+	{RevocationListOutdated, Problem, "A revocation list is past its next update, so a node may accept a certificate that was revoked since.",
+		"put the CA's current list into ssl.crl_file, which needs no restart",
+		"docs/operating/security.md#revoked-certificates"},
 	{ACLsUnconfirmed, Problem, "A node denies all requests, because its copy of the ACLs may be out of date.",
 		"check the network between that node and the catalog's leader",
 		"docs/operating/security.md#a-node-that-is-cut-off"},
