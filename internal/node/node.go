@@ -74,6 +74,7 @@ type clientPorts struct {
 	gate     *authgate.Gate
 	floating *floating.Keeper // nil without floating.addresses
 	writes   *firstwrite.Guard
+	issued   issuedCertificates
 }
 
 // background tracks the goroutines that no component owns.
@@ -169,6 +170,7 @@ func (n *Node) newProxy() (*server.Server, error) {
 	if cfg.Certified, err = n.certs.certified(n.cfg.Broker); err != nil {
 		return nil, err
 	}
+	n.ports.issued.certified = cfg.Certified
 	if err := n.certs.secureListeners(n.cfg, cfg.Listeners); err != nil {
 		return nil, err
 	}
@@ -319,6 +321,7 @@ func (n *Node) Open() error {
 	}
 	n.background.passing.Go(func() { n.ports.allowed.Run(ctx) })
 	n.background.passing.Go(func() { n.ports.gate.Run(ctx) })
+	n.background.passing.Go(func() { n.ports.issued.Run(ctx, n.broker.health, n.broker.network) })
 	n.background.passing.Go(func() { n.runThrottle(ctx) })
 	n.background.passing.Go(func() { n.departures.exchange.Run(ctx) })
 	n.background.passing.Go(func() { n.departures.standalone.Run(ctx) })

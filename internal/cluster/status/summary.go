@@ -253,7 +253,7 @@ func (n *Node) hasStrayRecords() bool {
 func mayAffectClients(f finding.Finding) bool {
 	switch f.Kind {
 	case finding.CertificateExpired, finding.ACLsUnconfirmed, finding.AccessRefused, finding.AccessDiffers, finding.AuthorizerMissing,
-		finding.OldRelease, finding.BrokerStuck, finding.ClockWrong, finding.Other:
+		finding.IssuedCertificateRefused, finding.OldRelease, finding.BrokerStuck, finding.ClockWrong, finding.Other:
 		return f.Level != finding.Warning
 	default:
 		return false

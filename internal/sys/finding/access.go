@@ -14,7 +14,8 @@ const (
 	ProtectionAdded    Kind = "protection-added"
 	ProtectionIgnored  Kind = "protection-ignored"
 
-	RevocationListOutdated Kind = "revocation-list-outdated"
+	RevocationListOutdated   Kind = "revocation-list-outdated"
+	IssuedCertificateRefused Kind = "issued-certificate-refused"
 )
 
 const (
@@ -41,6 +42,9 @@ var ofAccess = []Description{
 	{RevocationListOutdated, Problem, "A revocation list is past its next update, so a node may accept a certificate that was revoked since.",
 		"put the CA's current list into ssl.crl_file, which needs no restart",
 		"docs/operating/security.md#revoked-certificates"},
+	{IssuedCertificateRefused, Clients, "A broker refuses the certificates that its node issues for clients, or the node refuses the broker's.",
+		"let that listener trust broker.client_certificates.ca_cert_file; if the broker's JVM checks revocation, set ssl.crl_file on the nodes first, and then remove that option",
+		"docs/operating/security.md#clients-with-certificates"},
 	{ACLsUnconfirmed, Problem, "A node denies all requests, because its copy of the ACLs may be out of date.",
 		"check the network between that node and the catalog's leader",
 		"docs/operating/security.md#a-node-that-is-cut-off"},

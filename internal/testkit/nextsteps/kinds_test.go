@@ -36,7 +36,8 @@ var notShown = map[finding.Kind]string{
 	finding.CertificateExpired: needsTLS,
 	finding.CertificateExpires: needsTLS,
 
-	finding.RevocationListOutdated: needsTLS,
+	finding.RevocationListOutdated:   needsTLS,
+	finding.IssuedCertificateRefused: needsTLS,
 
 	finding.ACLsUnconfirmed: needsACLs,
 	finding.AccessRefused:   needsACLs,
