@@ -219,6 +219,10 @@ func (h *host) show(units []string) (text string) {
 		if h.runs(unit) {
 			pid, state = h.units[unit].PID, "active"
 		}
+		if dropIn, err := os.ReadFile(fmt.Sprintf("/proc/%d/root/etc/systemd/system/%s.service.d/zz-lockstep-guard.conf", h.pid, unit)); err == nil {
+			_, command, _ := strings.Cut(strings.TrimSpace(string(dropIn)), "\nExecStartPre=")
+			text += "ExecStartPre=" + command + "|"
+		}
 		text += fmt.Sprintf("Id=%s.service|LoadState=loaded|MainPID=%d|ActiveState=%s||", unit, pid, state)
 	}
 	return text

@@ -35,6 +35,7 @@ func TestReboots(t *testing.T) {
 		{"force-three", options{machines: 3, libraries: lightLibraries}, (*site).forceOnTheLastOfThree},
 		{"force-kills", alone, (*site).forceThroughKills},
 		{"rewritten-file", options{machines: 3, libraries: lightLibraries}, (*site).rewriteBrokerFile},
+		{"added-protection", options{machines: 1, libraries: lightLibraries}, (*site).addProtections},
 		{"rollback-interrupt", alone, (*site).interruptAfterEveryStep},
 		{"rollback-failure", alone, (*site).migrateWithBrokenNode},
 		{"round-trip-secure", options{machines: 3, secure: true, libraries: []string{"Java"}}, (*site).roundTrip},

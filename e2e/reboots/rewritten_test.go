@@ -51,6 +51,30 @@ func (s *site) rewriteBrokerFile() {
 	s.verifyBrokerAlone("after leaving and a reboot")
 }
 
+// addProtections lets the tool add a protection that the node can enforce, and one that it cannot.
+func (s *site) addProtections() {
+	const reset = "/etc/systemd/system/kafka.service.d/zzz-reset.conf"
+	says := func(line, want string) {
+		s.t.Helper()
+		if said := s.first.ask(line); !strings.Contains(said, want) {
+			s.t.Fatalf("%s does not say %q:\n%s", line, want, said)
+		}
+	}
+	s.startApplications()
+	s.first.run(s.migrateLine())
+
+	s.first.write(brokerConfig, s.original+"\nmax.connections=1000\noffset.metadata.max.bytes=10\n", 0o640)
+	says("! systemctl restart kafka && journalctl --sync && journalctl --no-pager -u kafka", "has a new protection")
+	says("lockstep migrate --yes --apply-protections", "--give-up offset.metadata.max.bytes")
+	s.first.run("lockstep migrate --yes --apply-protections --give-up offset.metadata.max.bytes && lockstep status --wait 4m")
+	says("cat /etc/lockstep/lockstep.yaml", "max_connections: 1000")
+	s.verifyMigrated("after the protections were applied")
+
+	s.first.write(reset, "[Service]\nExecStartPre=\n", 0o644)
+	says(s.migrateLine(), "systemd has not loaded the guard")
+	s.first.run("rm " + reset + " && " + s.migrateLine())
+}
+
 func (s *site) applyTemplate() { s.first.write(brokerConfig, s.original, 0o640) }
 
 // verifyOrder reboots a machine that leads the catalog, and wants a local service, the node and the broker to stop in this order.

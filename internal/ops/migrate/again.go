@@ -114,6 +114,14 @@ func (m *migration) guard(s setup.BrokerService) error {
 	if err := reloadUnits(); err != nil {
 		return err
 	}
+	units, err := showUnits(s.Unit)
+	if err != nil {
+		return err
+	}
+	if len(units) != 1 || !units[0].isGuarded {
+		return fmt.Errorf("systemd has not loaded the guard of %[1]s, so another tool could let clients bypass the node: systemctl cat %[1]s shows "+
+			"whether a later drop-in resets ExecStartPre; Lockstep needs systemd %[2]d or later", s.Unit, oldestSystemd)
+	}
 
 	changed, err := s.KeepPrivate(m.Config)
 	if changed && err == nil {

@@ -19,6 +19,9 @@ const (
 	nodeUnit     = "lockstep.service"
 	floatingUnit = "lockstep-floating.service"
 
+	// oldestSystemd is the first release with ExecCondition.
+	oldestSystemd = 243
+
 	pollEvery = 250 * time.Millisecond
 
 	// A unit has failed for good when it has exited mostExits times, and exitsGrace has passed. A broker exits at first while
@@ -84,6 +87,8 @@ type unitState struct {
 	missing  bool
 	enabled  bool
 
+	isGuarded bool // systemd runs the guard before it
+
 	after      string // the units that start before it
 	before     string // the units that start after it
 	dependants string // the units that stop with it
@@ -91,7 +96,7 @@ type unitState struct {
 
 // showUnits takes names or patterns.
 func showUnits(units ...string) ([]unitState, error) {
-	const properties = "--property=Id,MainPID,NRestarts,LoadState,ActiveState,Job,UnitFileState,After,Before,RequiredBy,RequisiteOf,BoundBy,ConsistsOf,PropagatesStopTo"
+	const properties = "--property=Id,MainPID,NRestarts,LoadState,ActiveState,Job,UnitFileState,ExecStartPre,After,Before,RequiredBy,RequisiteOf,BoundBy,ConsistsOf,PropagatesStopTo"
 	out, err := systemctl(append([]string{"show", properties, "--"}, units...)...)
 	return parseUnits(out), err
 }
@@ -101,12 +106,13 @@ func parseUnits(text string) (all []unitState) {
 		values := make(map[string]string)
 		for line := range strings.Lines(block) {
 			key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
-			values[key] = value
+			values[key] = strings.TrimSpace(values[key] + " " + value) // each command of ExecStartPre has a line
 		}
 
 		u := unitState{name: values["Id"], active: values["ActiveState"], hasJob: values["Job"] != "" && values["Job"] != "0"}
 		u.missing = values["LoadState"] != "loaded"
 		u.enabled = values["UnitFileState"] == "enabled"
+		u.isGuarded = strings.Contains(values["ExecStartPre"], " broker-unit guard ")
 		u.after = values["After"]
 		u.before = values["Before"]
 		for _, key := range []string{"RequiredBy", "RequisiteOf", "BoundBy", "ConsistsOf", "PropagatesStopTo"} {

@@ -37,6 +37,17 @@ func TestParseUnits(t *testing.T) {
 	}
 }
 
+func TestGuardIsFoundAmongTheLoadedCommands(t *testing.T) {
+	const own = "ExecStartPre={ path=/bin/true ; argv[]=/bin/true ; ignore_errors=no ; pid=0 ; code=(null) ; status=0/0 }\n"
+	const guard = "ExecStartPre={ path=lockstep ; argv[]=lockstep broker-unit guard --config /etc/lockstep/lockstep.yaml kafka.service ; ignore_errors=no }\n"
+
+	for commands, want := range map[string]bool{"": false, own: false, own + guard: true, guard + own: true} {
+		if got := parseUnits("Id=kafka.service\n" + commands)[0].isGuarded; got != want {
+			t.Errorf("with\n%sthe unit is guarded: %t", commands, got)
+		}
+	}
+}
+
 func FuzzParseUnits(f *testing.F) {
 	f.Add(shownUnits)
 	f.Fuzz(func(t *testing.T, text string) {
