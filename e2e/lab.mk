@@ -162,6 +162,7 @@ exchange: ## the way off ZooKeeper by the manual's commands; needs root: make ex
 	$(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestExchangeWith$(ONLY)' ./e2e/compat
 
 reboots: ## migrate and leave under a real systemd, with kills and reboots; needs root: make reboots ONLY=round-trip
+	$(GO) mod download # the test builds clients in a network namespace, which reaches no module proxy
 	LOCKSTEP_TEST_MUTANT='$(MUTANT)' $(AS_BUILT) $(GO) test -tags e2e -vet=off -count=1 -v -timeout 2h -run '^TestReboots$$/($(ONLY))' ./e2e/reboots
 
 machine: ## a machine with systemd and a running Kafka, to try the manual on; needs root: make machine DEB=dist/FILE.deb

@@ -207,7 +207,8 @@ func runScript(t *testing.T, addr, id string, script func(*scripted)) map[string
 		return nil
 	}
 	p := &scripted{transactor: newTransactor(t.Context(), addr, id), isSecond: strings.HasSuffix(id, "second"), topic: id, said: map[string]string{}}
-	if script(p); p.err != nil {
+	script(p)
+	if p.err != nil {
 		t.Errorf("at %s: %v", addr, p.err)
 	}
 	return p.said

@@ -5,6 +5,7 @@ package waysout
 import (
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -50,7 +51,6 @@ type run struct {
 	cluster *harness.Cluster // nil for the plain broker
 	broker  *harness.Broker  // the one that survives
 	addr    string           // of the first machine, for clients
-	store   string           // of the backup
 	launch  *launcher
 
 	producers []*application
@@ -90,8 +90,8 @@ func (r *run) startCluster(dir string) {
 	var settings []string
 	if r.backup {
 		// The test asks for its restore point, and no running producer creates a lost topic again.
-		r.store = r.t.TempDir()
-		settings = []string{"backup.to=" + r.store, "backup.key_file=none", "backup.interval=1h", "topics.auto_create_topics_enable=false"}
+		check(r.t, os.Mkdir(r.store(), 0o700))
+		settings = []string{"backup.to=" + r.store(), "backup.key_file=none", "backup.interval=1h", "topics.auto_create_topics_enable=false"}
 	}
 	r.cluster = harness.NewClusterWith(r.t, harness.ClusterOpts{Dir: dir, Begin: r.machines, Embedded: true,
 		Prepare: func(_ *testing.T, n *harness.Node) {
@@ -112,6 +112,9 @@ func (r *run) startCluster(dir string) {
 		})
 	}
 }
+
+// store returns the directory of the backup, beside that of the first machine's broker.
+func (r *run) store() string { return filepath.Join(filepath.Dir(r.broker.Dir), "store") }
 
 func (r *run) node() *harness.Node { return r.cluster.Node(1) }
 

@@ -173,7 +173,7 @@ func (r *run) loseNodes() {
 func (r *run) afterLastPoint(disaster func()) {
 	r.times.safeAt = time.Now()
 	r.node().Must(r.t, "backup", "now")
-	harness.WithoutStore(r.t, r.store, func() {
+	harness.WithoutStore(r.t, r.store(), func() {
 		r.consumeLostRecords()
 		disaster()
 	})

@@ -39,20 +39,7 @@ type Config struct {
 	// MaxConnections is 0 for no limit.
 	MaxConnections int
 
-	// Token, if not empty, is required for all routes but openRoutes.
-	// It is sent as Authorization: Bearer, and is never logged.
-	Token string
-
-	// TLS is nil for plain HTTP. With Certificates the port asks clients for a certificate
-	// and verifies it. A verified certificate takes the place of the token.
-	TLS          *tls.Config
-	Certificates bool
-
-	// Insecure allows every request without token and certificate although Listen is not loopback.
-	Insecure bool
-	// Protected reports whether the cluster has logins or an authorizer. A port without a token and a CA then serves only
-	// openRoutes, also on loopback or with Insecure. nil means never.
-	Protected func() bool
+	Access
 
 	// Log returns the newest lines of the process's log.
 	Log func() []byte
@@ -83,6 +70,24 @@ type Config struct {
 	Self    int32
 	Version string
 	Logger  hclog.Logger
+}
+
+// Access says who may use the routes that are not open.
+type Access struct {
+	// Token, if not empty, is required for all routes but openRoutes.
+	// It is sent as Authorization: Bearer, and is never logged.
+	Token string
+
+	// TLS is nil for plain HTTP. With Certificates the port asks clients for a certificate
+	// and verifies it. A verified certificate takes the place of the token.
+	TLS          *tls.Config
+	Certificates bool
+
+	// Insecure allows every request without token and certificate although Listen is not loopback.
+	Insecure bool
+	// Protected reports whether the cluster has logins or an authorizer. A port without a token and a CA then serves only
+	// openRoutes, also on loopback or with Insecure. nil means never.
+	Protected func() bool
 }
 
 // Broker reads the local broker's log.

@@ -157,7 +157,8 @@ func TestRequestsWaitForTheConfirmationAfterAPause(t *testing.T) {
 		}
 		asked := 0
 		confirm := func(proxy.TopicPartition) bool {
-			if asked++; asked == 2 { // the request waits by now
+			asked++
+			if asked == 2 { // the request waits by now
 				f.cluster.behave(func() { f.cluster.reads.lag.unconfirmed = nil })
 				f.cluster.update(func(*proxy.View) {})
 			}

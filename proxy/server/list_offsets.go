@@ -61,11 +61,7 @@ func (s *Server) listOffsets(r *client.Request, req *kmsg.ListOffsetsRequest) (k
 	got, err := client.Ask[*kmsg.ListOffsetsResponse](r, &brokerReq)
 	if err != nil {
 		r.NoteBroker(err)
-		for _, t := range brokerReq.Topics {
-			for _, p := range t.Partitions {
-				resp.add(t.Topic, unknownOffset(p.Partition, kerr.NotLeaderForPartition.Code))
-			}
-		}
+		resp.refuseAll(&brokerReq, kerr.NotLeaderForPartition.Code)
 		return resp.ListOffsetsResponse, nil
 	}
 	s.correctSearches(r, req, got)
@@ -174,6 +170,14 @@ func (s *Server) refusedOffsets(r *client.Request, req *kmsg.ListOffsetsRequest)
 		refused[key] = cmp.Or(allowed.May(rights.Describe, key.topic).Code(kerr.NotLeaderForPartition), code)
 	}
 	return refused
+}
+
+func (r *offsetsResponse) refuseAll(req *kmsg.ListOffsetsRequest, code int16) {
+	for _, t := range req.Topics {
+		for _, p := range t.Partitions {
+			r.add(t.Topic, unknownOffset(p.Partition, code))
+		}
+	}
 }
 
 func unknownOffset(partition int32, code int16) kmsg.ListOffsetsResponseTopicPartition {
