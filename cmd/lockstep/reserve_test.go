@@ -83,7 +83,7 @@ func TestRestoreKeepsTheReserve(t *testing.T) {
 		t.Fatalf("the start: %v", err)
 	}
 	other.Store(testDisk)
-	c.awaitOutput(2, restoreCommand, append(flags, "--skip-offsets", "10000000000", "--dry-run"), 0, `\d+ B for each broker`)
+	c.awaitOutput(2, restoreCommand, append(flags, "--skip-offsets", "10000000000", "--dry-run"), 0, `795 MiB for each broker`)
 
 	// It goes while the restore runs.
 	p = c.plan(order)

@@ -29,7 +29,7 @@ func TestOffsetsAreEnteredInParts(t *testing.T) {
 	group := func(n int) string { return fmt.Sprint(n, strings.Repeat("g", 500)) }
 	direct := c.client(c.nodes[1].cfg.Broker.BootstrapServer)
 	c.createOnBroker(direct, "events", partitions)
-	c.produce(direct, "events", "event", 1, 1)
+	c.produce(direct, "events", "event", partitions, groups) // a restore lowers an offset beyond the log end
 	for n := range groups {
 		req, topic := kmsg.NewPtrOffsetCommitRequest(), kmsg.OffsetCommitRequestTopic{Topic: "events"}
 		for p := range int32(partitions) {

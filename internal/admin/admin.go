@@ -39,22 +39,25 @@ type Config struct {
 	// MaxConnections is 0 for no limit.
 	MaxConnections int
 
-	Access
+	// Token, if not empty, is required for all routes but openRoutes.
+	// It is sent as Authorization: Bearer, and is never logged.
+	Token string
+
+	// TLS is nil for plain HTTP. With Certificates the port asks clients for a certificate
+	// and verifies it. A verified certificate takes the place of the token.
+	TLS          *tls.Config
+	Certificates bool
+
+	// Insecure allows every request without token and certificate although Listen is not loopback.
+	Insecure bool
+	// Protected reports whether the cluster has logins or an authorizer. A port without a token and a CA then serves only
+	// openRoutes, also on loopback or with Insecure. nil means never.
+	Protected func() bool
 
 	// Log returns the newest lines of the process's log.
 	Log func() []byte
 
-	// Gaps returns where the local broker's log of a partition may have offset gaps, from compaction or data loss.
-	Gaps func(tp fsm.TP) repair.Gaps
-
-	// Transactions reports whether a partition's log has had transactions, and up to which offset the local
-	// broker has a flat copy: committed records as plain ones, without markers.
-	Transactions func(tp fsm.TP) (had bool, flatEnd int64)
-
-	// CompareKeys compares the last values of a partition's keys with those on another node's broker.
-	CompareKeys func(ctx context.Context, tp fsm.TP, node int32) (*repair.KeyDifference, error)
-	// KeepsDeletedRecords reports whether the local broker ignores DeleteRecords.
-	KeepsDeletedRecords func() bool
+	Replicas Replicas
 	// Differences returns the settings that differ between the nodes' brokers.
 	Differences func() []topicdefaults.Difference
 
@@ -72,22 +75,19 @@ type Config struct {
 	Logger  hclog.Logger
 }
 
-// Access says who may use the routes that are not open.
-type Access struct {
-	// Token, if not empty, is required for all routes but openRoutes.
-	// It is sent as Authorization: Bearer, and is never logged.
-	Token string
+// Replicas says what the node knows of its broker's replicas. It is zero on a witness.
+type Replicas struct {
+	// Gaps returns where the local broker's log of a partition may have offset gaps, from compaction or data loss.
+	Gaps func(tp fsm.TP) repair.Gaps
 
-	// TLS is nil for plain HTTP. With Certificates the port asks clients for a certificate
-	// and verifies it. A verified certificate takes the place of the token.
-	TLS          *tls.Config
-	Certificates bool
+	// Transactions reports whether a partition's log has had transactions, and up to which offset the local
+	// broker has a flat copy: committed records as plain ones, without markers.
+	Transactions func(tp fsm.TP) (had bool, flatEnd int64)
 
-	// Insecure allows every request without token and certificate although Listen is not loopback.
-	Insecure bool
-	// Protected reports whether the cluster has logins or an authorizer. A port without a token and a CA then serves only
-	// openRoutes, also on loopback or with Insecure. nil means never.
-	Protected func() bool
+	// CompareKeys compares the last values of a partition's keys with those on another node's broker.
+	CompareKeys func(ctx context.Context, tp fsm.TP, node int32) (*repair.KeyDifference, error)
+	// KeepsDeletedRecords reports whether the local broker ignores DeleteRecords.
+	KeepsDeletedRecords func() bool
 }
 
 // Broker reads the local broker's log.

@@ -81,7 +81,7 @@ type LogDigest struct {
 
 // partitions lists the partitions of this node's state machines.
 func (s *Server) partitions(w http.ResponseWriter, _ *http.Request) {
-	out, keeps := []PartitionInfo{}, s.cfg.KeepsDeletedRecords()
+	out, keeps := []PartitionInfo{}, s.cfg.Replicas.KeepsDeletedRecords()
 	key, unknown := s.hashKey()
 	var hashes []uint64
 	for _, g := range s.node.Groups() {
@@ -97,7 +97,7 @@ func (s *Server) partitions(w http.ResponseWriter, _ *http.Request) {
 	id := key.id()
 	for i := range out { // not while the state machines wait
 		p := &out[i]
-		gaps := s.cfg.Gaps(fsm.TP{Topic: p.TopicID, Partition: p.Partition})
+		gaps := s.cfg.Replicas.Gaps(fsm.TP{Topic: p.TopicID, Partition: p.Partition})
 		p.Compacted = gaps.Some
 		p.OnlyLost, p.NoLongerCompacted, p.Lost = gaps.Some && !gaps.Anywhere, gaps.Anywhere && !gaps.Growing, gaps.Lost
 		if p.HashKey = UnknownKey; unknown == nil {
@@ -134,7 +134,7 @@ func (s *Server) digest(w http.ResponseWriter, r *http.Request) {
 		writeError(w, http.StatusServiceUnavailable, err)
 		return
 	}
-	head, err := log.ends(ctx, s.cfg.Transactions)
+	head, err := log.ends(ctx, s.cfg.Replicas.Transactions)
 	if err != nil {
 		writeError(w, http.StatusBadGateway, fmt.Errorf("read the log end offset: %w", err))
 		return

@@ -31,7 +31,7 @@ func (s *Server) keys(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	respondLater(w, func() any {
-		difference, err := s.cfg.CompareKeys(r.Context(), fsm.TP{Topic: topic, Partition: int32(partition)}, node)
+		difference, err := s.cfg.Replicas.CompareKeys(r.Context(), fsm.TP{Topic: topic, Partition: int32(partition)}, node)
 		if err != nil {
 			return keysResponse{difference, err.Error()}
 		}

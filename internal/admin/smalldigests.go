@@ -88,7 +88,7 @@ func (s *Server) digests(w http.ResponseWriter, r *http.Request) {
 	for _, l := range logs {
 		reads.Go(func() error {
 			var err error
-			l.head, err = l.ends(r.Context(), s.cfg.Transactions)
+			l.head, err = l.ends(r.Context(), s.cfg.Replicas.Transactions)
 			l.readable = err == nil && l.read(r.Context(), &unshared)
 			return nil
 		})

@@ -199,10 +199,10 @@ func (n *Node) newAdmin() (*adminPort, error) {
 		return nil, err
 	}
 	cfg.Protected = n.isProtected
-	cfg.Gaps = n.applier.Replicas().Gaps
-	cfg.CompareKeys = n.replicas.rebuilder.CompareKeys
-	cfg.KeepsDeletedRecords = n.broker.keepsDeletedRecords
-	cfg.Transactions = n.applier.Replicas().Transactions
+	cfg.Replicas.Gaps = n.applier.Replicas().Gaps
+	cfg.Replicas.CompareKeys = n.replicas.rebuilder.CompareKeys
+	cfg.Replicas.KeepsDeletedRecords = n.broker.keepsDeletedRecords
+	cfg.Replicas.Transactions = n.applier.Replicas().Transactions
 	n.departures.exchange = n.newExchange()
 	cfg.Saved = n.safe.saved
 	cfg.Migration = admin.Migration{Exchange: n.departures.exchange, Leaver: &leaver{stage: n.stage, node: n}, BeforeChange: n.ports.writes.BeforeChange}

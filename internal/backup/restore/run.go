@@ -220,7 +220,7 @@ func (r *Restorer) resolvePending(ctx context.Context, p *Plan) (todo []Topic, n
 	return todo, nameErr, r.markFinished(ctx, p, finished)
 }
 
-// committedOffsets returns the groups' offsets by topic. One that lay among reserved offsets is lowered to the log end offset.
+// committedOffsets returns the groups' offsets by topic. One beyond the log end, as among reserved offsets, is lowered to it.
 func committedOffsets(s *format.State) map[uint64][]fsm.AdoptedOffset {
 	all := make(map[uint64][]fsm.AdoptedOffset)
 	for at, o := range s.Offsets {
