@@ -7,15 +7,16 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"lockstep/e2e/check"
 	"lockstep/e2e/harness"
-	"lockstep/internal/testkit/wiretest"
 )
 
 // plan is what a producer does with one transaction. Every one has two halves, and between them the
@@ -64,7 +65,16 @@ func (w *writer) opts() []kgo.Opt {
 		kgo.TransactionalID(w.id), kgo.TransactionTimeout(w.timeout), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerLinger(0), kgo.UnknownTopicRetries(-1), kgo.MetadataMaxAge(2*time.Second),
 		kgo.ProduceRequestTimeout(time.Second), kgo.RequestTimeoutOverhead(2*time.Second), kgo.RetryTimeout(patience),
-		wiretest.EitherProtocol(w.id))
+		kgo.MaxVersions(w.versions()))
+}
+
+// versions lets writers whose id ends in an odd digit use the first transaction protocol, beside the others with the second.
+func (w *writer) versions() *kversion.Versions {
+	versions := kversion.Stable()
+	if strings.ContainsAny(w.id[len(w.id)-1:], "13579") {
+		versions.SetMaxKeyVersion(kmsg.EndTxn.Int16(), 4)
+	}
+	return versions
 }
 
 // connect returns a client that has got the id.
