@@ -122,9 +122,10 @@ func (b *BrokerTopics) localExcerpt(ctx context.Context, q scanQuery) (none deci
 		e.KafkaID = noted.KafkaID
 		e.HadOneNode = state.CompletenessOf(noted).Certain
 	}
-	if hasTopic && (isNoted || clock != decisions.EarlierClock{}) {
-		e.Logged, err = b.loggedProducers(ctx, info)
+	if !hasTopic || !isNoted && clock == (decisions.EarlierClock{}) {
+		return e, nil
 	}
+	e.Logged, err = b.loggedProducers(ctx, info)
 	return e, err
 }
 

@@ -129,6 +129,25 @@ func TestRecoverNewClusterWaitsForEveryBroker(t *testing.T) {
 	})
 }
 
+// The other machines are new, so their brokers have neither the topics nor any decisions.
+func TestRecoverNewClusterBesideEmptyBrokers(t *testing.T) {
+	afterLosingAllNodes(t, func(r *aloneRound) {
+		for _, name := range workers {
+			r.work(r.apps.writing, name, 1)
+		}
+		r.pass(time.Second)
+	}, func(r *aloneRound) {
+		for _, m := range r.machines[1:] {
+			m.stopBroker()
+			m.disk = m.newDisk()
+			m.startBroker()
+		}
+		r.beginNewCluster(r.machines...)
+		r.mustAdopt(orders, "")
+		r.checkAdopted(r.survivor, r.mustAdopt(invoices, ""))
+	})
+}
+
 // The only broker that is left has the decisions, and lacks the records of one Raft group.
 func TestRecoverNewClusterNamesPartialTransactions(t *testing.T) {
 	afterLosingAllNodes(t, func(r *aloneRound) {
