@@ -36,12 +36,12 @@ func TestStreamsThroughKills(t *testing.T) {
 	s.c.Trusted(t.Context())
 }
 
-// TestStreamsThroughARollingUpgrade lets the instances change from the first transaction protocol to the second while they run.
+// TestStreamsThroughARollingUpgrade ends with one instance in each transaction protocol.
 func TestStreamsThroughARollingUpgrade(t *testing.T) {
 	built := harness.LockstepBinary(t)
 	s := newKilledStreams(t, harness.NewClusterWith(t, harness.ClusterOpts{Program: harness.OlderBinary(t, harness.NinthRelease)}))
 	stopFeed := s.begin()
-	restart := func(n *harness.Node) {
+	for _, n := range s.c.Nodes {
 		s.inTransaction(n.ID)
 		n.StopProxy(t)
 		n.Bin = built
@@ -49,17 +49,17 @@ func TestStreamsThroughARollingUpgrade(t *testing.T) {
 		s.c.WaitHealthy()
 		s.goesOn()
 	}
-	for _, n := range s.c.Nodes {
-		restart(n)
-	}
-	restart(s.c.Node(1)) // Java learns of a feature only on a new connection
+	s.killInstance(0)
+	s.goesOn()
 
 	first := s.epochs()
 	s.until(func(context.Context) error {
+		var rises []int16
 		for id, epoch := range s.epochs() {
-			if was, ok := first[id]; ok && epoch < was+5 {
-				return fmt.Errorf("%s has gone only from epoch %d to %d, so its commits bump none", id, was, epoch)
-			}
+			rises = append(rises, epoch-first[id])
+		}
+		if slices.Max(rises) < 5 || slices.Min(rises) >= 5 {
+			return fmt.Errorf("the epochs have risen by %v, but the commits of exactly one instance should bump them", rises)
 		}
 		return nil
 	})

@@ -68,7 +68,7 @@ func TestRunningClientsSeeWhatTheyKnow(t *testing.T) {
 		t.Errorf("an adopted partition and a newer one: %+v", shown)
 	}
 	versions := do[*kmsg.ApiVersionsResponse](c, 3, &kmsg.ApiVersionsRequest{ClientSoftwareName: "a", ClientSoftwareVersion: "1"})
-	if versions.FinalizedFeaturesEpoch != newestFeatures || !strings.Contains(fmt.Sprint(versions.FinalizedFeatures), "transaction.version 1 1") {
+	if versions.FinalizedFeaturesEpoch != 0 || !strings.Contains(fmt.Sprint(versions.FinalizedFeatures), "transaction.version 1 1") {
 		t.Errorf("features %v of epoch %d", versions.FinalizedFeatures, versions.FinalizedFeaturesEpoch)
 	}
 	produced := do[*kmsg.ProduceResponse](c, versions.ApiKeys[0].MaxVersion, produceTo("orders", 0, batchOf("a")))

@@ -29,7 +29,7 @@ func apiVersions(r *request, req *kmsg.ApiVersionsRequest) (kmsg.Response, error
 	r.Producer.NoteLibrary(req)
 	v := r.Cluster.View()
 	resp := kafkawire.ApiVersionsResponse(r.Version, r.c.srv.offered())
-	resp.FinalizedFeaturesEpoch = newestFeatures
+	resp.FinalizedFeaturesEpoch = oldestFeatures
 	add := func(name string, level int16) {
 		// Clients before version 4 fail at a range that begins at 0. A feature that is off is not listed as finalized.
 		if level > 0 || r.Version >= 4 {
@@ -47,16 +47,15 @@ func apiVersions(r *request, req *kmsg.ApiVersionsRequest) (kmsg.Response, error
 	add("streams.version", 1)
 	if v.SecondProtocol {
 		add("transaction.version", 2)
-		resp.FinalizedFeaturesEpoch++ // or Java would keep the features that it has seen before an upgrade
 	} else {
 		add("transaction.version", 1)
 	}
 	return resp, nil
 }
 
-// newestFeatures is above any broker's FinalizedFeaturesEpoch. Java keeps the features with the highest epoch that it has seen,
-// so a producer that was running before Lockstep was installed follows the nodes.
-const newestFeatures = 1 << 62
+// oldestFeatures is the lowest valid FinalizedFeaturesEpoch. Java keeps the features with the highest epoch that it has seen. A running
+// producer thus keeps its transaction protocol through a migration, and still fits the broker if that is rolled back.
+const oldestFeatures = 0
 
 // unsupportedAPIVersions responds to an ApiVersions request that is too new: in version 0, with UNSUPPORTED_VERSION and
 // the range that is served (KIP-511).

@@ -24,15 +24,3 @@ func TestServedFeaturesAreFinalized(t *testing.T) {
 		t.Errorf("finalized %v, want %v", got, want)
 	}
 }
-
-// Java keeps the features with the highest epoch that it has seen.
-func TestSecondTransactionProtocolRaisesTheEpochOfTheFeatures(t *testing.T) {
-	f := newFixture(t, nil)
-	req := &kmsg.ApiVersionsRequest{ClientSoftwareName: "test", ClientSoftwareVersion: "1"}
-	before := do[*kmsg.ApiVersionsResponse](f.dial(), 4, req).FinalizedFeaturesEpoch
-
-	f.cluster.update(func(v *proxy.View) { v.SecondProtocol = true })
-	if after := do[*kmsg.ApiVersionsResponse](f.dial(), 4, req).FinalizedFeaturesEpoch; after <= before {
-		t.Errorf("the epoch has gone from %d to %d", before, after)
-	}
-}
