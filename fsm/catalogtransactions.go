@@ -13,7 +13,8 @@ import (
 func (g *Group) transactionsEnv() txnids.Env {
 	c := g.Catalog
 	return txnids.Env{Env: c.consumersEnv(g.ClockMs), Consumers: c.Consumers, Topics: c, Index: g.Index, Recovery: g.Recovery,
-		Seed: uint64(c.TopicSeed), KeepsTimeouts: c.FeatureLevel >= MajorityLevel, MayRaise: c.RaisesEpochs()}
+		Seed: uint64(c.TopicSeed), KeepsTimeouts: c.FeatureLevel >= MajorityLevel,
+		SecondProtocol: c.FeatureLevel >= SecondProtocolLevel, MayRaise: c.RaisesEpochs()}
 }
 
 // RaisesEpochs reports whether EndTxn may bump a producer's epoch. Before SecondProtocolLevel, that is only for the producers that

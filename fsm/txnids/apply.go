@@ -21,8 +21,9 @@ type Env struct {
 	Recovery int16  // the recovery number of the catalog's group
 	Seed     uint64 // makes the producer ids used on brokers differ from other clusters'
 
-	KeepsTimeouts bool // the feature level lets an id remember that its transaction timed out
-	MayRaise      bool // EndTxn may bump the epoch, as in the second transaction protocol
+	KeepsTimeouts  bool // the feature level lets an id remember that its transaction timed out
+	SecondProtocol bool // the feature level lets every producer use the second transaction protocol
+	MayRaise       bool // EndTxn may bump the epoch, as in the second transaction protocol
 }
 
 // Result is the outcome of a command.

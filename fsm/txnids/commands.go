@@ -285,6 +285,7 @@ func (a *DecideTransaction) applyTo(env Env, ts *Transactions) Result {
 	}
 	t := ts.byName[a.ID]
 	t.resolveEpochAhead(a.ProducerEpoch, true)
+	t.leaveLastEpoch(env, a)
 	if a.Raises && t.isRetriedBump(a, env.Recovery) {
 		t.timedOut = false
 		return Result{ProducerEpoch: t.ProducerEpoch}

@@ -78,6 +78,11 @@ func (a *AdoptTransactionalIDs) applyTo(env Env, ts *Transactions) (r Result) {
 	return r
 }
 
+// MayBelongTo reports whether p is the id's producer, or may turn out to be; see resolveEpochAhead. t may be nil.
+func (t *TransactionalID) MayBelongTo(p ProducerEpoch) bool {
+	return t != nil && t.Producer == p.Producer && (t.Epoch == p.Epoch || t.Handover&EpochAhead != 0)
+}
+
 // resolveEpochAhead learns from the producer's first request whether it saw the epoch bump. After a commit, only a retried EndTxn
 // may carry the older epoch.
 func (t *TransactionalID) resolveEpochAhead(p ProducerEpoch, ends bool) {
@@ -133,6 +138,16 @@ func (t *TransactionalID) raise(a *DecideTransaction) {
 		t.ProducerEpoch = ProducerEpoch{Producer: a.Unused}
 	} else {
 		t.Epoch++
+	}
+}
+
+// leaveLastEpoch gives a producer that aborts a new id, if a timeout has used up its last epoch. The request then counts as a retry.
+func (t *TransactionalID) leaveLastEpoch(env Env, a *DecideTransaction) {
+	if t == nil || !env.SecondProtocol || !a.Raises || a.Commit {
+		return
+	}
+	if t.Epoch == lastEpoch && t.before == a.ProducerEpoch && a.Exhausted() && t.recovery == env.Recovery {
+		t.ProducerEpoch = ProducerEpoch{Producer: a.Unused}
 	}
 }
 

@@ -117,7 +117,8 @@ func (c *Transactions) add(a *txnids.AddToTransaction, done func(int16)) {
 		go done(kerr.CoordinatorLoadInProgress.Code)
 		return
 	}
-	c.enqueue(a.ID, fsm.Binary(a), func(r fsm.TransactionResult) { done(r.Code) })
+	forBatch := a.Connection >= txnids.Implicit && len(a.Partitions) > 0
+	c.enqueueRequest(a.ID, &request{cmd: fsm.Binary(a), holdsSlot: forBatch, done: func(r fsm.TransactionResult) { done(r.Code) }})
 }
 
 // EndTransaction implements proxy.Transactions. Like Kafka, it responds when the decision is committed: the outcome is

@@ -42,18 +42,19 @@ func TestMovedProducerAddsNothing(t *testing.T) {
 		r := start(t, clustertest.Running, nil)
 		const rounds = 10
 		c := r.moved(math.MaxInt16 - rounds/2)
+		var late client // of the transaction before; until its markers, a batch may still join that one
 		for i := range rounds {
 			r.is("a batch", c.send(1), nil)
 			if state := c.state(); state != "Ongoing" {
 				t.Fatalf("the batch of transaction %d got into one that is %s", i, state)
 			}
-			late := *c
-			r.is("the end", c.endAndRaise(i%2 == 1), nil)
 			for _, partition := range []int32{0, 1} {
-				if late.send(partition) == 0 {
-					t.Fatalf("partition %d takes a late batch of transaction %d", partition, i)
+				if i > 0 && late.send(partition) == 0 {
+					t.Fatalf("partition %d takes a late batch into transaction %d", partition, i)
 				}
 			}
+			late = *c
+			r.is("the end", c.endAndRaise(i%2 == 1), nil)
 		}
 		r.ends(0, 2*rounds)
 		r.lastIs(1, "commit")

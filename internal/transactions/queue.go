@@ -29,22 +29,33 @@ type request struct {
 	cmd      fsm.Command
 	deadline time.Time // of its wait for the last transaction to complete
 	done     func(fsm.TransactionResult)
+	// holdsSlot is set if a partition's leader waits for the request in a call; see slotWait.
+	holdsSlot bool
+}
+
+func (r *request) refuse(code int16) {
+	go r.done(fsm.TransactionResult{Result: txnids.Result{Code: code}})
 }
 
 // enqueue queues a command for an id. It calls done once, without a lock and in another goroutine.
 func (c *Transactions) enqueue(id string, cmd fsm.Command, done func(fsm.TransactionResult)) {
+	c.enqueueRequest(id, &request{cmd: cmd, done: done})
+}
+
+func (c *Transactions) enqueueRequest(id string, r *request) {
 	code := c.unavailable()
-	if code == 0 && (cmd.Size() > c.cfg.MaxCommandBytes || len(id) > txnids.MaxTransactionalID) {
+	if code == 0 && (r.cmd.Size() > c.cfg.MaxCommandBytes || len(id) > txnids.MaxTransactionalID) {
 		code = kerr.InvalidRequest.Code
 	}
 	if code != 0 {
-		go done(fsm.TransactionResult{Result: txnids.Result{Code: code}})
+		r.refuse(code)
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	t := c.track(id)
-	t.queue = append(t.queue, &request{cmd: cmd, deadline: time.Now().Add(cmp.Or(c.cfg.EndWait, endWait)), done: done})
+	r.deadline = time.Now().Add(cmp.Or(c.cfg.EndWait, endWait))
+	t.queue = append(t.queue, r)
 	c.advance(t)
 }
 
@@ -70,6 +81,15 @@ func (c *Transactions) advance(t *tracked) {
 		return
 	}
 	next := t.queue[0]
+	if next.holdsSlot && t.awaitsMarkers() {
+		next.deadline = t.prepared.since.Add(slotWait)
+		if !time.Now().Before(next.deadline) {
+			t.queue[0], t.queue = nil, t.queue[1:]
+			next.refuse(kerr.ConcurrentTransactions.Code)
+			c.advance(t)
+			return
+		}
+	}
 	if left := time.Until(next.deadline); left > 0 && t.awaitsMarkers() && next.cmd.Kind != fsm.KindDecideTransaction {
 		t.waitTimer = time.AfterFunc(left, func() {
 			c.mu.Lock()

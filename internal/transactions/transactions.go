@@ -92,6 +92,8 @@ var _ proxy.Transactions = (*Transactions)(nil)
 const (
 	// endWait is how long a request waits for its id's last transaction to complete.
 	endWait = time.Second
+	// slotWait replaces endWait for a batch, because its leader's call holds one of few slots meanwhile. The leader then asks again.
+	slotWait = 250 * time.Millisecond
 	// stuckAfter is how long a transaction may stay prepared before the status reports it.
 	stuckAfter = 30 * time.Second
 	// forgetAfter is Kafka's default of transactional.id.expiration.ms.

@@ -2,6 +2,7 @@ package transactions
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -136,34 +137,60 @@ func (c *Transactions) verifyHere(ctx context.Context, q verifyRequest) (verifyR
 	if a := c.lookUp(&q); a.mayBeStaleFor(&q) && !q.Current {
 		return a, nil
 	}
-	id := string(q.ID)
-	if c.connectionToAdd(id, q.isSecondProtocol()) == txnids.Implicit { // the command's commit confirms this leader
-		return c.verifyAfterAdding(ctx, &q, txnids.Implicit, asTPs(q.Adds))
+	if c.connectionFor(&q) == txnids.Implicit { // the command's commit confirms this leader
+		return c.verifyAfterAdding(ctx, &q, txnids.Implicit)
 	}
 
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return verifyResponse{}, err
 	}
-	a := c.lookUp(&q)
-	replaces := false
-	c.read(func(g *fsm.Group, ts *txnids.Transactions) { replaces = g.Catalog.ReplacesIn(ts.Named(id), q.TP) })
-	if a.Code != 0 && (replaces || c.connectionToAdd(id, false) != 0) {
-		return c.verifyAfterAdding(ctx, &q, txnids.Unasked, []fsm.TP{q.TP})
+	a, connection := c.lookUp(&q), c.connectionFor(&q)
+	if connection == 0 || connection == txnids.Unasked && a.Code == 0 {
+		return a, nil
 	}
-	return a, nil
+	return c.verifyAfterAdding(ctx, &q, connection)
 }
 
+// connectionFor is connectionToAdd for a batch. It returns 0 for a fenced producer, whose batches must not cost a command each.
+func (c *Transactions) connectionFor(q *verifyRequest) uint64 {
+	var isCurrent, replaces bool
+	c.read(func(g *fsm.Group, ts *txnids.Transactions) {
+		t := ts.Named(string(q.ID))
+		isCurrent, replaces = t.MayBelongTo(q.producer()), g.Catalog.ReplacesIn(t, q.TP)
+	})
+	if !isCurrent {
+		return 0
+	}
+
+	connection := c.connectionToAdd(string(q.ID), q.isSecondProtocol())
+	if connection == 0 && replaces {
+		return txnids.Unasked
+	}
+	return connection
+}
+
+// errMarkersPending makes the partition's leader ask again after a pause.
+var errMarkersPending = errors.New("the producer's previous transaction still lacks markers")
+
 // verifyAfterAdding adds partitions for a producer that sends no AddPartitionsToTxn for them.
-func (c *Transactions) verifyAfterAdding(ctx context.Context, q *verifyRequest, connection uint64, partitions []fsm.TP) (verifyResponse, error) {
+func (c *Transactions) verifyAfterAdding(ctx context.Context, q *verifyRequest, connection uint64) (verifyResponse, error) {
+	partitions := []fsm.TP{q.TP}
+	if connection == txnids.Implicit {
+		partitions = asTPs(q.Adds)
+	}
+
 	by := txnids.Requester{ID: string(q.ID), ProducerEpoch: q.producer(), Connection: connection}
 	added := make(chan int16, 1)
 	c.addOnBehalf(txnids.AddToTransaction{Requester: by, Partitions: partitions}, func(again int16) { added <- again })
 	select {
 	case again := <-added:
-		if again != 0 {
-			return verifyResponse{Code: kerr.NotEnoughReplicas.Code}, nil
+		switch again {
+		case 0:
+			return c.lookUp(q), nil
+		case kerr.ConcurrentTransactions.Code:
+			return verifyResponse{}, errMarkersPending
 		}
-		return c.lookUp(q), nil
+		return verifyResponse{Code: kerr.NotEnoughReplicas.Code}, nil
 	case <-ctx.Done():
 		return verifyResponse{}, context.Cause(ctx)
 	}
