@@ -39,7 +39,7 @@ func Compare(b Broker, node configs.Config) Losses {
 		maps.DeleteFunc(lost, func(key, _ string) bool { return strings.Contains(key, "ssl.") || key == keySecurityProviders })
 	}
 	if why := b.weakerListener(node); why != "" {
-		lost[KeyListeners] = why + " Change the node's listeners as docs/operating/security.md shows."
+		lost[KeyListeners] = why + changeListeners
 	}
 	for name, set := range NodeSettings(b, node) {
 		key, value, _ := strings.Cut(set, "=")
@@ -119,75 +119,37 @@ func (b Broker) takenOver(node configs.Config) (names []string) {
 	return names
 }
 
-// weakerListener names a listener of the node that lacks the TLS or the login of the broker's listener at its port. If the broker
-// has no such port, any of its listeners may stand for it.
-func (b Broker) weakerListener(node configs.Config) string {
-	for _, l := range node.Listeners {
-		peers := slices.DeleteFunc(slices.Clone(b.Listeners), func(own configs.Listener) bool { return own.Port != l.Port })
-		if len(peers) == 0 {
-			peers = b.Listeners
-		}
-
-		isAsOpen := func(own configs.Listener) bool {
-			return (l.Encrypted() || !own.Encrypted()) && (l.Authenticated() || !own.Authenticated())
-		}
-		if len(peers) > 0 && !slices.ContainsFunc(peers, isAsOpen) {
-			return fmt.Sprintf("The broker asks for %s, and the node would serve port %d with %s.", peers[0].SecurityProtocol(), l.Port, l.SecurityProtocol())
-		}
-	}
-	return ""
-}
-
-// clientAuth returns the strictest ssl.client.auth that the broker has for one of the node's TLS listeners.
+// clientAuth returns the strictest ssl.client.auth that the broker has for one of the node's listeners.
 func (b Broker) clientAuth(node configs.Config) (strictest string) {
-	// Behind the node, a value may be meant for the node's own connections.
-	isBehind := b.Listeners == nil
-	hasOwnTLS := isBehind && (configs.Encrypted(node.Broker.SecurityProtocol) || configs.Encrypted(node.Broker.ClientProtocol()))
-
 	for _, l := range node.Listeners {
-		if !l.Encrypted() || hasOwnTLS {
-			continue
-		}
-
-		asked := ""
-		if !l.Authenticated() { // with SASL only the listener's own setting counts (KIP-684)
-			asked = b.Settings[KeyClientAuth]
-		}
-		isReissued := isBehind && !l.Authenticated() && node.Broker.ClientCertificates.Enabled()
-		for _, name := range b.namesOf(l) {
-			if own, isSet := b.Settings[listenerPrefix+strings.ToLower(name)+"."+KeyClientAuth]; isSet && !isReissued {
-				asked = own
-			}
-		}
-		if asked = strings.ToLower(asked); strictness(asked) > strictness(strictest) {
+		if asked := b.clientAuthAt(l, node); strictness(asked) > strictness(strictest) {
 			strictest = asked
 		}
 	}
 	return strictest
 }
 
+func (b Broker) clientAuthAt(l configs.Listener, node configs.Config) (asked string) {
+	// Behind the node, a value may be meant for the node's own connections.
+	isBehind := b.Listeners == nil
+	hasOwnTLS := isBehind && (configs.Encrypted(node.Broker.SecurityProtocol) || configs.Encrypted(node.Broker.ClientProtocol()))
+	if !l.Encrypted() || hasOwnTLS {
+		return ""
+	}
+
+	if !l.Authenticated() { // with SASL only the listener's own setting counts (KIP-684)
+		asked = b.Settings[KeyClientAuth]
+	}
+	isReissued := isBehind && !l.Authenticated() && node.Broker.ClientCertificates.Enabled()
+	for _, name := range b.namesOf(l) {
+		if own, isSet := b.Settings[listenerPrefix+strings.ToLower(name)+"."+KeyClientAuth]; isSet && !isReissued {
+			asked = own
+		}
+	}
+	return strings.ToLower(asked)
+}
+
 // strictness is 0 for a value that asks for no certificate.
 func strictness(clientAuth string) int {
 	return slices.Index([]string{configs.ClientAuthRequested, configs.ClientAuthRequired}, clientAuth) + 1
-}
-
-var ofAnyListener = regexp.MustCompile(`^listener\.name\.[^.]+\.`)
-
-// Protections returns what the broker sets of each protection, by the names that Compare uses. It does not depend on a node, and
-// has no secrets.
-func (b Broker) Protections() map[string]string {
-	values := b.javaProtections()
-	for _, key := range slices.Sorted(maps.Keys(b.Settings)) {
-		switch name := ofAnyListener.ReplaceAllString(key, ""); {
-		case name == KeyClientAuth:
-			values[name] = strings.TrimSpace(values[name] + " " + key + "=" + b.Settings[key])
-		case table[name].protects || withoutNodeSetting[name] != "":
-			values[key] = b.Settings[key]
-		}
-	}
-
-	for _, l := range b.Listeners {
-		values[KeyListeners] = strings.TrimSpace(fmt.Sprintf("%s %s:%d", values[KeyListeners], l.SecurityProtocol(), l.Port))
-	}
-	return values
 }

@@ -65,6 +65,17 @@ func TestJavasOptionsAreProtections(t *testing.T) {
 	}
 }
 
+func TestDisablingWhatNoNodeUsesIsNoProtection(t *testing.T) {
+	const ofJava = "SSLv3, TLSv1, TLSv1.1, DTLSv1.0, RC4, DES, MD5withRSA, DH keySize < 1024, EC keySize < 224, 3DES_EDE_CBC, anon, NULL, ECDH, TLS_RSA_*"
+	for list, isLost := range map[string]bool{ofJava: false, "MD2, MD5, RSA keySize < 1024": false, ofJava + ", TLSv1.2": true, "RSA keySize < 2048": true} {
+		for _, name := range []string{"jdk.tls.disabledAlgorithms", "jdk.certpath.disabledAlgorithms"} {
+			if lost := Compare(Broker{Java: map[string]string{name: list}}, nodeWith(t, "")); isLost != (len(lost) > 0) {
+				t.Errorf("%s=%s: %v", name, list, lost)
+			}
+		}
+	}
+}
+
 func TestCompare(t *testing.T) {
 	const reissues = "ssl.client_auth=requested broker.client_certificates.server=localhost:1 broker.client_certificates.ca_cert_file=a"
 	for _, c := range []struct{ settings, listeners, node, want string }{
@@ -95,6 +106,7 @@ func TestCompare(t *testing.T) {
 		{listeners: "SASL_SSL://:9092 PLAINTEXT://:9093", want: "listeners"},
 		{listeners: "SASL_SSL://:9093", want: "listeners"},
 		{listeners: "SSL://:9092", node: "listeners=PLAINTEXT://:9092", want: "listeners"},
+		{listeners: "SASL_SSL://:9094 PLAINTEXT://:9091", node: "listeners=SSL://:9092,PLAINTEXT://:9091", want: "listeners"},
 		{listeners: "SSL://:9095 SASL_SSL://:9093"},
 		{listeners: "PLAINTEXT://:9092"},
 	} {

@@ -47,29 +47,19 @@ func (r Record) Write(path string) error {
 
 // Verdict divides the protections that a node does not enforce.
 type Verdict struct {
-	// Added are new or changed since the record. Earlier are the others.
+	// Added are those that the broker has gained since the record. Earlier are the others.
 	Added, Earlier brokersettings.Losses
-	// Next is the record of this broker. An added protection stays out of it, so that a restart does not get it accepted.
+	// Next is the record of this broker, without what was added.
 	Next Record
 }
 
 // Judge compares a broker with its node.
 func (r Record) Judge(b brokersettings.Broker, node configs.Config) Verdict {
-	now := b.Protections()
-	v := Verdict{Added: brokersettings.Losses{}, Earlier: brokersettings.Losses{}, Next: maps.Clone(now)}
-	for name, why := range brokersettings.Compare(b, node) {
-		accepted, isKnown := r[name]
-		switch {
-		case r == nil || isKnown && accepted == now[name]:
-			v.Earlier[name] = why
-		case isKnown:
-			v.Added[name] = why
-			v.Next[name] = accepted
-		default:
-			v.Added[name] = why
-			delete(v.Next, name)
-		}
+	v := Verdict{Earlier: brokersettings.Compare(b, node), Next: b.Protections()}
+	if r != nil {
+		v.Added, v.Next = b.AddedSince(r, node)
 	}
+	maps.DeleteFunc(v.Earlier, func(name, _ string) bool { return v.Added[name] != "" })
 	return v
 }
 

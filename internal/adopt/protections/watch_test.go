@@ -61,9 +61,10 @@ func TestAddedProtectionRefusesClientsUntilItIsEnforcedOrGone(t *testing.T) {
 	m := newMachine(t)
 	m.expect("num.io.threads=3", "serves")
 	m.expect("num.io.threads=4", "serves")
-	m.expect("ssl.client.auth=requested", "refuses")
+	m.expect("ssl.client.auth=requested", "warns")
+	m.expect("ssl.client.auth=required", "refuses")
 	m.restart()
-	m.expect("ssl.client.auth=requested", "refuses")
+	m.expect("ssl.client.auth=required", "refuses")
 	m.expect("", "serves")
 
 	m.node.SSL.ClientAuth = configs.ClientAuthRequested
@@ -81,11 +82,12 @@ func TestUpgradeStopsNoNode(t *testing.T) {
 	m.restart()
 	m.expect("", "serves") // another broker, during an exchange
 	m.expect("ssl.cipher.suites=A,B", "warns")
-	m.expect("ssl.cipher.suites=A", "refuses")
+	m.expect("ssl.cipher.suites=A,B,C", "warns")
+	m.expect("ssl.cipher.suites=A ssl.provider=B", "refuses")
 
-	m.node.Broker.GivenUp = []string{"ssl.cipher.suites"}
+	m.node.Broker.GivenUp = []string{"ssl.cipher.suites", "ssl.provider"}
 	m.restart()
-	m.expect("ssl.cipher.suites=A", "serves")
+	m.expect("ssl.cipher.suites=A ssl.provider=B", "serves")
 }
 
 func TestRelaxedNodeIsNotStopped(t *testing.T) {

@@ -49,7 +49,7 @@ func brokerWithTLS(t *testing.T) string {
 }
 
 func TestBrokerDoesNotStartWithAnyAddedProtection(t *testing.T) {
-	lines := []string{"ssl.client.auth=required", "listener.name.ssl.ssl.client.auth=requested", "listener.name.ssl.max.connections=5", "max.connections=5",
+	lines := []string{"ssl.client.auth=required", "listener.name.ssl.ssl.client.auth=required", "listener.name.ssl.max.connections=5", "max.connections=5",
 		"auto.create.topics.enable=false", "listener.security.protocol.map=SSL:SASL_SSL,CONTROLLER:PLAINTEXT"}
 	for _, name := range brokersettings.Names() {
 		for _, value := range []string{"2", "99999999999"} {
