@@ -83,7 +83,7 @@ func (s *Cluster) addCauses() {
 	for i := range s.Nodes {
 		s.addNodeCause(&s.Nodes[i])
 	}
-	if s.hasNoCompleteReplica() {
+	if s.hasNoCompleteReplica() && !s.allRefuseClients() {
 		s.addCause(finding.New(finding.NoCompleteReplica, "no running broker is known to have all of %s%s", s.withoutCompleteReplica(), s.gapsInProgress()),
 			isSymptom)
 	}
@@ -124,6 +124,11 @@ func (n *Node) diskHoldsUpCopy() bool {
 // hasNoCompleteReplica reports whether a partition is known to have no complete replica on a running broker.
 func (s *Cluster) hasNoCompleteReplica() bool {
 	return s.whyUncounted() == "" && len(s.Safety.Partitions) > 0 && len(s.Safety.Partitions[0].Complete) == 0
+}
+
+// allRefuseClients reports whether every broker counts as down only because of a new protection, which says nothing about its records.
+func (s *Cluster) allRefuseClients() bool {
+	return s.has(finding.ProtectionAdded) && len(s.nodesWhere(func(n *Node) bool { return !n.Witness && n.Broker.Fault != finding.ProtectionAdded })) == 0
 }
 
 // withoutCompleteReplica names the partitions that have no complete replica. They come first in a list that may be cut short.
