@@ -35,7 +35,7 @@ func loneConfig(t *testing.T, sets ...string) configs.Config {
 // runNode runs a node in this process until stop is called, or the test ends.
 func runNode(t *testing.T, cfg configs.Config) (n *node.Node, stop func()) {
 	t.Helper()
-	process, err := node.NewProcess(nil, cfg, version, hclog.NewNullLogger(), node.LogOutput{Recent: new(recentLog).lines})
+	process, err := node.NewProcess(nil, cfg, "", version, hclog.NewNullLogger(), node.LogOutput{Recent: new(recentLog).lines})
 	if err == nil {
 		n = process.(*node.Node)
 		err = n.Open()

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -22,6 +24,14 @@ func brokerUnitCommand() *cobra.Command {
 	}
 	configFlag(guard, ownFileUsage)
 
+	record := &cobra.Command{
+		Use:   "record",
+		Short: "Record the protections of a running broker that has no record, as after an upgrade",
+		Args:  cobra.NoArgs,
+		RunE:  func(cmd *cobra.Command, _ []string) error { return failed(recordBrokers(cmd)) },
+	}
+	configFlag(record, ownFileUsage)
+
 	stopNode := &cobra.Command{
 		Use:   "stop-node UNIT",
 		Short: "Stop the node before the broker, if systemd is about to stop both",
@@ -32,7 +42,7 @@ func brokerUnitCommand() *cobra.Command {
 	}
 
 	cmd := &cobra.Command{Use: "broker-unit", Short: "Commands that systemd runs around the broker", Hidden: true}
-	cmd.AddCommand(guard, stopNode)
+	cmd.AddCommand(guard, record, stopNode)
 	return cmd
 }
 
@@ -53,6 +63,7 @@ func guardBroker(cmd *cobra.Command, unit string) error {
 	if err != nil {
 		return fmt.Errorf(refusal, err)
 	}
+	_ = s.RecordStarting(cfg) // a full disk must not stop a broker whose file is right
 	changed, err := s.KeepPrivate(cfg)
 	if err != nil {
 		return fmt.Errorf(refusal, err)
@@ -62,6 +73,24 @@ func guardBroker(cmd *cobra.Command, unit string) error {
 		fmt.Fprintf(cmd.OutOrStdout(), "%q had lost Lockstep's lines, and has them again: see docs/operating/adopt.md#tools-that-write-serverproperties\n", s.File)
 	}
 	return s.KeepProtections(cfg)
+}
+
+func recordBrokers(cmd *cobra.Command) error {
+	file, _ := configFile(cmd)
+	all, err := setup.BrokerServices(file)
+	all = slices.DeleteFunc(all, func(s setup.BrokerService) bool { return !s.IsGuarded() })
+	if len(all) == 0 {
+		return err
+	}
+
+	cfg, err := configs.Read(file, nil, nil)
+	if err != nil {
+		return err
+	}
+	for _, s := range all {
+		err = errors.Join(err, s.RecordRunning(cfg))
+	}
+	return err
 }
 
 // noteBypass adds to status what no node can see, because it may neither read the broker's file nor look at its process.

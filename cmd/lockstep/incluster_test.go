@@ -31,6 +31,7 @@ import (
 // together as serve does, before an embedded broker.
 type testNode struct {
 	cfg        configs.Config
+	configFile string // empty unless a test sets it
 	app        node.Process
 	stopBroker func()
 }
@@ -146,7 +147,7 @@ func (c *inCluster) start(id int32) {
 	}
 	r := &n.cfg.Raft
 	r.HeartbeatTimeout, r.ElectionTimeout, r.LeaderLeaseTimeout = raftTimeout, raftTimeout, raftTimeout
-	a, err := node.NewProcess(nil, n.cfg, version, log, node.LogOutput{Recent: recent.lines})
+	a, err := node.NewProcess(nil, n.cfg, n.configFile, version, log, node.LogOutput{Recent: recent.lines})
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/adopt/protections"
 	"lockstep/internal/kafkaconfig/synonyms"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/weakbroker"
@@ -57,11 +58,40 @@ func TestBanInOneBrokersFileProtectsTopicsOnAllNodes(t *testing.T) {
 	c := startInCluster(t)
 	c.awaitOutput(1, statusCommand, nil, 0, "3/3 nodes")
 	c.restartBrokerWith(3, weakbroker.Setting(synonyms.DeletionDisabled, ""))
+	c.awaitDeletionBan(1, 2, 3)
+}
 
+func TestNodeServesNoClientWhileTheGuardRefusesItsBroker(t *testing.T) {
+	c := startInCluster(t)
+	file := filepath.Join(t.TempDir(), "lockstep.yaml")
+	c.stop(3)
+	c.nodes[3].configFile = file
+	c.start(3)
+	c.awaitOutput(1, statusCommand, nil, 0, "3/3 nodes")
+
+	c.nodes[3].stopBroker()
+	if err := (protections.Refusal{Added: map[string]string{"listeners": "It has TLS."}, DisablesDeletion: true}).Write(file); err != nil {
+		t.Fatal(err)
+	}
+	c.awaitOutput(1, statusCommand, nil, exitFailed, "node 3 serves no client", "--apply-protections")
+	if _, responded := c.askOnce(3, new(kmsg.ApiVersionsRequest)); responded {
+		t.Error("node 3 serves a client")
+	}
+	c.awaitDeletionBan(1, 2)
+
+	if err := protections.RemoveRefusal(file); err != nil {
+		t.Fatal(err)
+	}
+	c.startBroker(3, filepath.Join(filepath.Dir(c.nodes[3].cfg.DataDir), "broker3"))
+	c.awaitOutput(1, statusCommand, nil, 0, "3/3 nodes")
+}
+
+func (c *inCluster) awaitDeletionBan(ids ...int32) {
+	c.t.Helper()
 	req := kmsg.NewPtrDeleteTopicsRequest()
 	req.TimeoutMillis = 30_000
 	req.Topics = []kmsg.DeleteTopicsRequestTopic{{Topic: new("missing")}}
-	for id := range c.nodes {
+	for _, id := range ids {
 		node := c.client(c.kafka(id)).SeedBrokers()[0]
 		for {
 			resp, err := req.RequestWith(c.ctx, node)
@@ -69,7 +99,7 @@ func TestBanInOneBrokersFileProtectsTopicsOnAllNodes(t *testing.T) {
 				break
 			}
 			if !watch.Pause(c.ctx, 100*time.Millisecond) {
-				t.Fatalf("node %d: %+v, %v", id, resp, err)
+				c.t.Fatalf("node %d: %+v, %v", id, resp, err)
 			}
 		}
 	}

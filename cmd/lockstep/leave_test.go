@@ -127,7 +127,7 @@ func TestKeptBrokerHasEverythingAndNoNodeReturns(t *testing.T) {
 			<-n.app.Left()
 			c.stop(id)
 		}
-		if _, err := node.NewProcess(nil, n.cfg, version, hclog.NewNullLogger(), node.LogOutput{}); !errors.Is(err, leaving.ErrLeft) {
+		if _, err := node.NewProcess(nil, n.cfg, "", version, hclog.NewNullLogger(), node.LogOutput{}); !errors.Is(err, leaving.ErrLeft) {
 			t.Errorf("node %d starts again: %v", id, err)
 		}
 	}

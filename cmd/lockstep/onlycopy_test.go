@@ -32,7 +32,7 @@ func (c *inCluster) refusal(id int32, record string) string {
 			writeFile(c.t, file, raw)
 		}
 	}
-	app, err := node.NewProcess(nil, cfg, version, hclog.NewNullLogger(), node.LogOutput{Recent: new(recentLog).lines})
+	app, err := node.NewProcess(nil, cfg, "", version, hclog.NewNullLogger(), node.LogOutput{Recent: new(recentLog).lines})
 	if err == nil {
 		err = errors.Join(app.Open(), app.Close())
 	}

@@ -48,7 +48,7 @@ init writes the file, and lockstep config prints and checks the resulting config
 			cfg := effective.Config
 			queue := queueFor(cfg.Log, cmd.ErrOrStderr())
 			cmd.SetErr(queue) // main writes the last error there, and closes it
-			err = serve(cfg, queue)
+			err = serve(cfg, effective.File, queue)
 			if errors.Is(err, leaving.ErrLeft) {
 				return err // the unit does not restart the node after the exit code of wrong usage
 			}
@@ -113,7 +113,7 @@ func untilStopped(n node.Process, log hclog.Logger, signals <-chan os.Signal) er
 }
 
 // serve runs a node until a signal stops it or it cannot continue.
-func serve(cfg configs.Config, queue *logqueue.Queue) error {
+func serve(cfg configs.Config, configFile string, queue *logqueue.Queue) error {
 	followState := limitMemory(cfg.Limits.MemoryBudget)
 	log, output := processLog(cfg.Log, queue)
 	if err := timerslack.Raise(); err != nil {
@@ -123,7 +123,7 @@ func serve(cfg configs.Config, queue *logqueue.Queue) error {
 	logNotices(log, cfg.Notices(os.Environ()))
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
-	n, err := node.NewProcess(nil, cfg, version, log, output)
+	n, err := node.NewProcess(nil, cfg, configFile, version, log, output)
 	if err != nil {
 		return err
 	}

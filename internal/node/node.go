@@ -103,7 +103,7 @@ func newNode(c core) (Process, error) {
 	n.broker.network = toBroker
 	n.broker.transactions.enabled = cfg.Transactions.Enabled
 	n.broker.auth.knowsPrincipals = clientsHavePrincipals(cfg)
-	n.broker.auth.protections = protections.NewWatch(cfg, n.broker.Admin, log.Named("access"))
+	n.broker.auth.protections = protections.NewWatch(cfg, c.program.configFile, n.broker.Admin, log.Named("access"))
 	if err := n.initRaft(brokerCheck{n.broker, cfg, func(tp fsm.TP) bool { return n.replicas.rebuilder.Diverged(tp) }}); err != nil {
 		return nil, err
 	}
@@ -321,6 +321,7 @@ func (n *Node) Open() error {
 	}
 	n.background.passing.Go(func() { n.ports.allowed.Run(ctx) })
 	n.background.passing.Go(func() { n.ports.gate.Run(ctx) })
+	n.background.passing.Go(func() { n.broker.auth.protections.Run(ctx) })
 	n.background.passing.Go(func() { n.ports.issued.Run(ctx, n.broker.health, n.broker.network) })
 	n.background.passing.Go(func() { n.runThrottle(ctx) })
 	n.background.passing.Go(func() { n.departures.exchange.Run(ctx) })

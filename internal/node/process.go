@@ -32,14 +32,14 @@ type Process interface {
 }
 
 // NewProcess creates a witness if node.witness is set, and otherwise a Node. Clients, peers, the broker and the admin port all use
-// network, which is nil for TCP.
-func NewProcess(network transport.Network, cfg configs.Config, version string, log hclog.Logger, output LogOutput) (Process, error) {
+// network, which is nil for TCP. configFile is the source of cfg, or empty.
+func NewProcess(network transport.Network, cfg configs.Config, configFile, version string, log hclog.Logger, output LogOutput) (Process, error) {
 	stage, err := leaving.OpenSwitch(cfg.DataDir)
 	if err != nil {
 		return nil, err
 	}
 
-	c := core{cfg: cfg, program: program{version, output, network}, log: log, stage: stage, certs: newCertificates(log.Named("tls"))}
+	c := core{cfg: cfg, program: program{configFile, version, output, network}, log: log, stage: stage, certs: newCertificates(log.Named("tls"))}
 	if cfg.Node.Witness {
 		return newWitness(c)
 	}
@@ -62,9 +62,10 @@ type core struct {
 
 // program is what the program that runs the process provides, besides the settings.
 type program struct {
-	version string
-	output  LogOutput
-	network transport.Network
+	configFile string
+	version    string
+	output     LogOutput
+	network    transport.Network
 }
 
 // initRaft takes a nil broker on a witness.

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"lockstep/internal/cluster/monitor"
-	"lockstep/internal/kafkaconfig/synonyms"
 	"lockstep/internal/sys/advice"
 	"lockstep/internal/sys/finding"
 )
@@ -14,22 +13,23 @@ func (b *localBroker) checkedTopicDefaults(ctx context.Context) (map[string]stri
 	if err := b.auth.protections.Check(ctx); err != nil {
 		return nil, err
 	}
-	defaults, err := b.TopicDefaults(ctx)
-	if err == nil && b.auth.protections.State().DisablesDeletion {
-		defaults[synonyms.DeletionDisabled] = "true"
-	}
-	return defaults, err
+	return b.TopicDefaults(ctx)
 }
 
+// disablesDeletion does not need a running broker, because the guard may have stopped it for another protection.
+func (b *localBroker) disablesDeletion() bool { return b.auth.protections.State().DisablesDeletion }
+
 // withAddedProtections reports the broker as unusable while the node refuses its clients. The other nodes then take its leaderships
-// and its floating address, and send no client here. The broker still gets all records.
+// and its floating address, and send no client here. A running broker still gets all records.
 func (b *localBroker) withAddedProtections(r monitor.BrokerReport) monitor.BrokerReport {
-	if !r.Up || b.auth.protections == nil {
+	if b.auth.protections == nil {
 		return r
 	}
 	if s := b.auth.protections.State(); len(s.Added) > 0 {
-		r.Up, r.Since, r.Fault = false, s.RefusesSince, finding.ProtectionAdded
-		r.Error = advice.Defuse(s.Added.String())
+		if r.Up {
+			r.Since = s.RefusesSince
+		}
+		r.Up, r.Fault, r.Error = false, finding.ProtectionAdded, advice.Defuse(s.Added.String())
 	}
 	return r
 }

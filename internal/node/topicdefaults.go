@@ -27,7 +27,7 @@ import (
 func newTopicDefaults(cfg configs.Config, b *localBroker, n *raftnode.Node, log hclog.Logger) *topicdefaults.Defaults {
 	return exchangeDefaults(topicdefaults.New, n, log, topicdefaults.Config{
 		Self:             cfg.Node.ID,
-		DisablesDeletion: !cfg.Topics.DeleteTopicEnable,
+		DisablesDeletion: func() bool { return !cfg.Topics.DeleteTopicEnable || b.disablesDeletion() },
 		HasLogins:        cfg.ClientsLogIn(),
 		OffsetsRetention: cfg.Groups.OffsetsRetention,
 		Ask:              b.checkedTopicDefaults,

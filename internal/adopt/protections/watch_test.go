@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -17,6 +18,7 @@ import (
 type machine struct {
 	t        *testing.T
 	node     configs.Config
+	file     string
 	watch    *Watch
 	settings map[string]string
 	err      error
@@ -28,13 +30,14 @@ func (m *machine) OwnSettings(context.Context) (map[string]string, []string, err
 
 func newMachine(t *testing.T) *machine {
 	m := &machine{t: t, node: configs.Default()}
+	m.file = filepath.Join(t.TempDir(), "lockstep.yaml")
 	m.node.DataDir = t.TempDir()
 	m.node.Listeners = []configs.Listener{{Name: "SSL", Port: 9092}}
 	m.restart()
 	return m
 }
 
-func (m *machine) restart() { m.watch = NewWatch(m.node, m, hclog.NewNullLogger()) }
+func (m *machine) restart() { m.watch = NewWatch(m.node, m.file, m, hclog.NewNullLogger()) }
 
 // expect checks a broker with these lines. want is serves, warns or refuses.
 func (m *machine) expect(lines, want string) {
@@ -44,6 +47,7 @@ func (m *machine) expect(lines, want string) {
 		key, value, _ := strings.Cut(line, "=")
 		m.settings[key] = value
 	}
+	m.watch.readRefusal()
 	_ = m.watch.Check(m.t.Context()) // the state shows what counts
 
 	got := "serves"
@@ -74,6 +78,45 @@ func TestAddedProtectionRefusesClientsUntilItIsEnforcedOrGone(t *testing.T) {
 
 	m.err = io.EOF
 	m.expect("", "refuses")
+	m.restart()
+	m.expect("", "refuses")
+
+	m.node.Broker.GivenUp = []string{"ssl.client.auth"}
+	m.restart()
+	m.expect("", "serves")
+}
+
+func (m *machine) succeed(err error) {
+	m.t.Helper()
+	if err != nil {
+		m.t.Fatal(err)
+	}
+}
+
+func TestNodeRefusesClientsWhileTheGuardRefusesTheBroker(t *testing.T) {
+	refusal := Refusal{Added: map[string]string{"listeners": "It has TLS."}}
+	m := newMachine(t)
+	m.expect("", "serves")
+	m.err = io.EOF
+
+	m.succeed(refusal.Write(m.file))
+	m.expect("", "refuses")
+	m.restart()
+	if refuses, _ := m.watch.Refuses(); !refuses {
+		t.Error("a restarted node serves its first clients")
+	}
+	m.succeed(RemoveRefusal(m.file))
+	m.expect("", "serves")
+
+	m.succeed(os.WriteFile(refusalPath(m.file), nil, 0o600)) // as on a full disk
+	m.expect("", "refuses")
+
+	m.succeed(os.WriteFile(m.file, []byte("listeners: SSL://:9092\n"), 0o600))
+	m.succeed(RemoveRefusal(m.file))
+	m.err = nil
+	m.expect("", "refuses") // it runs with the earlier file
+	m.restart()
+	m.expect("", "serves")
 }
 
 func TestUpgradeStopsNoNode(t *testing.T) {

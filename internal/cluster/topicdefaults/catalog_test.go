@@ -116,7 +116,8 @@ func (c *cluster) start(ids ...int32) {
 
 func (c *cluster) withBroker(cfg Config) Config {
 	id := cfg.Self
-	cfg.DisablesDeletion = id == c.forbids
+	forbids := id == c.forbids
+	cfg.DisablesDeletion = func() bool { return forbids }
 	cfg.Catalog, cfg.Witness = catalogOf{c, id}, func() int32 { return c.witness }
 	cfg.RefusedCodecs, cfg.Up = func() []string { return nil }, func() (bool, <-chan struct{}) { return true, nil }
 	cfg.AskDynamic = func(context.Context) (has map[string]string, _ error) {

@@ -28,7 +28,7 @@ func (d *Defaults) withNodeSettings(settings map[string]string) map[string]strin
 	if refused := d.cfg.RefusedCodecs(); len(refused) > 0 {
 		all[refusedCodecs] = strings.Join(refused, ",")
 	}
-	if d.cfg.DisablesDeletion {
+	if d.cfg.DisablesDeletion != nil && d.cfg.DisablesDeletion() {
 		all[synonyms.DeletionDisabled] = "true"
 	}
 	if d.cfg.HasLogins {

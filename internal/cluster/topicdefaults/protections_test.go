@@ -47,7 +47,7 @@ func TestOverriddenOffsetsRetentionIsNoDifference(t *testing.T) {
 }
 
 func TestOneNodeForbidsDeletionOnAll(t *testing.T) {
-	forbidding := New(Config{DisablesDeletion: true, RefusedCodecs: func() []string { return nil }})
+	forbidding := New(Config{DisablesDeletion: func() bool { return true }, RefusedCodecs: func() []string { return nil }})
 	for want, third := range map[bool]map[string]string{true: {}, false: forbidding.withNodeSettings(nil)} {
 		for i, d := range three(t, []map[string]string{{}, {}, third}) {
 			if got, err := d.MayDeleteTopics(t.Context()); got != want || err != nil {

@@ -67,8 +67,8 @@ type Config struct {
 	Catalog Catalog
 	// RefusedCodecs returns the names of the compression codecs that the local broker refuses.
 	RefusedCodecs func() []string
-	// DisablesDeletion says that this node's topics.delete_topic_enable is false.
-	DisablesDeletion bool
+	// DisablesDeletion reports whether this node's settings or its broker's file forbid clients to delete topics. It may be nil.
+	DisablesDeletion func() bool
 	// HasLogins says that this node's clients log in, by SASL or with a certificate.
 	HasLogins bool
 	// OffsetsRetention is this node's groups.offsets_retention, or 0 if the node follows the brokers.

@@ -25,11 +25,16 @@ func JavaProperties(around ProviderInputs, commandLine ...string) Properties {
 		}
 	}
 
-	// A second equals sign replaces Java's own file instead of adding to it.
-	if file := strings.TrimPrefix(strings.TrimPrefix(all["java.security.properties"], "="), "file:"); file != "" {
+	if file := all.JavaSecurityFile(); file != "" {
 		raw, _ := around.ReadFile(file) // Java ignores a missing file too
 		entries, _ := Parse(raw)
 		maps.Copy(all, Collect(entries))
 	}
 	return all
+}
+
+// JavaSecurityFile returns the file of security properties that a JVM's properties name, or "".
+func (p Properties) JavaSecurityFile() string {
+	// A second equals sign replaces Java's own file instead of adding to it.
+	return strings.TrimPrefix(strings.TrimPrefix(p["java.security.properties"], "="), "file:")
 }

@@ -12,6 +12,7 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/adopt/brokersettings"
+	"lockstep/internal/adopt/protections"
 	"lockstep/internal/ops/kafkaconf"
 	"lockstep/internal/sys/smallfile"
 )
@@ -20,6 +21,7 @@ import (
 type ProtectionUpdate struct {
 	Sets    []string // key=value; empty if nothing is to be done
 	changes []change
+	config  string // the node's file
 }
 
 // PlanProtections fails if a protection remains that no setting of the node enforces, unless it is given up.
@@ -34,8 +36,14 @@ func (s BrokerService) PlanProtections(givenUp []string) (u ProtectionUpdate, er
 		u.Sets = append(u.Sets, givenUpKey+"="+strings.Join(node.Broker.GivenUp, ","))
 	}
 
-	b := f.compared(runningJava(f.Path), node)
+	java := runningJava(f.Path)
+	if java == nil {
+		java = protections.ReadRefusal(s.ConfigFile).Java
+	}
+	b := f.compared(java, node)
+	known, _ := s.accepted(f, java, node)
 	lost, sets := brokersettings.Compare(b, node), brokersettings.NodeSettings(b, node)
+	maps.Copy(lost, known.Judge(b, node).Added) // only the record shows a closed port
 	for _, name := range slices.Sorted(maps.Keys(sets)) {
 		if lost[name] == "" {
 			continue
@@ -52,6 +60,7 @@ func (s BrokerService) PlanProtections(givenUp []string) (u ProtectionUpdate, er
 	if err := lost.Check(nil); err != nil {
 		return u, err
 	}
+	u.config = s.ConfigFile
 	return u, u.planConfig(s.ConfigFile)
 }
 
@@ -113,4 +122,9 @@ func (u *ProtectionUpdate) planConfig(path string) error {
 }
 
 // Write makes all of the changes or none. The node needs a restart afterwards.
-func (u ProtectionUpdate) Write() error { return apply(u.changes, 0o755) }
+func (u ProtectionUpdate) Write() error {
+	if err := apply(u.changes, 0o755); err != nil {
+		return err
+	}
+	return protections.RemoveRefusal(u.config) // it may be from the unit of an exchanged broker, which never starts again
+}

@@ -67,7 +67,10 @@ func (s BrokerService) Guard(node configs.Config, first *FirstNode) error {
 	}
 
 	command := CommandLine(s.program(), "broker-unit", "guard", "--config", s.ConfigFile, s.Unit)
-	return apply([]change{s.storing(lines), s.record(), publicFile(s.guardPath(), fmt.Sprintf(guardText, command))}, 0o755)
+	if err := apply([]change{s.storing(lines), s.record(), publicFile(s.guardPath(), fmt.Sprintf(guardText, command))}, 0o755); err != nil {
+		return err
+	}
+	return s.RecordRunning(node)
 }
 
 // findLines prefers the latest source, because the operator may have changed the lines.

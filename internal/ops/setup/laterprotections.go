@@ -38,28 +38,36 @@ func (f *BrokerFile) compared(java kafkaconf.Properties, node configs.Config) br
 	return compared(resolvedSettings(own), inEffect, java, node)
 }
 
-// judge also reports whether the node is to take over a ban on deleting topics, which is then none of the added protections.
-func (s BrokerService) judge(f *BrokerFile, java kafkaconf.Properties, node configs.Config) (known protections.Record, v protections.Verdict, bans bool) {
+// accepted returns the record against which the broker is judged, and whether it is stored.
+func (s BrokerService) accepted(f *BrokerFile, java kafkaconf.Properties, node configs.Config) (known protections.Record, isStored bool) {
 	known, err := protections.ReadRecord(s.stored(protectionsSuffix))
-	if errors.Is(err, fs.ErrPermission) { // only root can tell what is new
-		known = nil
+	switch {
+	case errors.Is(err, fs.ErrPermission): // only root can tell what is new
+		return nil, false
+	case known == nil:
+		return f.firstRecord(s.earlierJava(java), node), false
 	}
-
-	v = known.Judge(f.compared(java, node), node)
-	_, bans = v.Added[synonyms.DeleteTopicEnable]
-	delete(v.Added, synonyms.DeleteTopicEnable)
-	return known, v, bans
+	return known, err == nil
 }
 
 // JudgeProtections returns the protections in a broker's file that the node does not enforce. It changes nothing.
 func (s BrokerService) JudgeProtections(f *BrokerFile, node configs.Config) protections.Verdict {
-	_, v, _ := s.judge(f, nil, node)
+	refused := protections.ReadRefusal(s.ConfigFile).Java
+	known, isStored := s.accepted(f, refused, node)
+	if !isStored && !s.IsGuarded() { // nothing will stop this broker
+		known = nil
+	}
+	v := known.Judge(f.compared(refused, node), node)
 
 	// The broker runs with these options already, and the guard sees only those in the unit's environment.
 	for name, why := range brokersettings.Compare(f.compared(runningJava(f.Path), node), node) {
-		if v.Added[name] == "" && name != synonyms.DeleteTopicEnable {
+		if v.Added[name] == "" {
 			v.Earlier[name] = why
 		}
+	}
+	if v.Added[synonyms.DeleteTopicEnable] != "" || banPattern.Match(f.raw) { // the node takes the ban over by itself
+		delete(v.Added, synonyms.DeleteTopicEnable)
+		delete(v.Earlier, synonyms.DeleteTopicEnable)
 	}
 	return v
 }
@@ -72,19 +80,27 @@ func (s BrokerService) KeepProtections(node configs.Config) error {
 		return err
 	}
 
-	known, v, bans := s.judge(f, kafkaconf.JavaProperties(kafkaconf.Here()), node)
-	if len(v.Added) > 0 {
-		return fmt.Errorf("the broker does not start, because it has a new protection that its node does not enforce: %s.\nTo go on, %s",
-			v.Added, ProtectionAdvice)
-	}
-	if !known.Equal(v.Next) {
-		_ = v.Next.Write(s.stored(protectionsSuffix)) // a full disk must not stop a broker whose file is right
+	b := f.compared(kafkaconf.JavaProperties(kafkaconf.Here()), node)
+	known, isStored := s.accepted(f, b.Java, node)
+	v := known.Judge(b, node)
+	bans := brokersettings.Compare(b, node)[synonyms.DeleteTopicEnable] != ""
+	delete(v.Added, synonyms.DeleteTopicEnable)
+	if content := f.withBan(bans); !f.Has(content) {
+		err = f.Replace(content, false)
 	}
 
-	if content := f.withBan(bans); !f.Has(content) {
-		return f.Replace(content, false)
+	if len(v.Added) > 0 {
+		refusal := protections.Refusal{Added: v.Added, DisablesDeletion: bans, Java: b.JavaProtections()}
+		if errRefusal := refusal.Write(s.ConfigFile); errRefusal != nil {
+			err = errors.Join(err, fmt.Errorf("the node may still serve clients without that protection, so stop it: %w", errRefusal))
+		}
+		return errors.Join(fmt.Errorf("the broker does not start, because it has a new protection that its node does not enforce: %s.\nTo go on, %s",
+			v.Added, ProtectionAdvice), err)
 	}
-	return nil
+	if !isStored || !known.Equal(v.Next) {
+		_ = v.Next.Write(s.stored(protectionsSuffix)) // a full disk must not stop a broker whose file is right
+	}
+	return errors.Join(err, protections.RemoveRefusal(s.ConfigFile))
 }
 
 // withBan returns the content with or without banLine among Lockstep's lines.

@@ -9,12 +9,14 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/adopt/brokersettings"
+	"lockstep/internal/adopt/protections"
 	"lockstep/internal/kafkaconfig/synonyms"
 	"lockstep/internal/security/tlsfiles"
 )
 
 // guard is what runs before each start of the broker.
 func (s *site) guard() error {
+	_ = s.service().RecordStarting(s.config(1)) // KeepProtections needs no stored record
 	_, err := s.service().KeepPrivate(s.config(1))
 	return cmp.Or(err, s.service().KeepProtections(s.config(1)))
 }
@@ -72,14 +74,45 @@ func TestBrokerDoesNotStartWithAnyAddedProtection(t *testing.T) {
 	s.mustStartWith(tlsBroker + "num.io.threads=3\nssl.client.auth=none\nmin.insync.replicas=1\nbroker.rack=east\n")
 }
 
-func TestBrokerStartsWithWhatItHadBeforeTheUpgrade(t *testing.T) {
+func TestGuardTellsTheNodeOfItsRefusal(t *testing.T) {
 	tlsBroker := brokerWithTLS(t)
-	s := guarded(t, tlsBroker)
-	s.mustStartWith(tlsBroker + "ssl.cipher.suites=A\n")
-	s.mustStartWith(tlsBroker + "ssl.cipher.suites=A\nnum.io.threads=3\n")
+	s := started(t, tlsBroker)
+	refusal := func() protections.Refusal { return protections.ReadRefusal(s.service().ConfigFile) }
 
-	if v := s.service().JudgeProtections(s.brokerFile(), s.config(1)); v.Earlier["ssl.cipher.suites"] == "" {
-		t.Errorf("doctor would say %+v", v)
+	for _, end := range []func() error{func() error { s.mustStartWith(tlsBroker); return nil }, s.service().Release} {
+		write(t, s.Source.File, tlsBroker+"ssl.client.auth=required\ndelete.topic.enable=false\n")
+		wantError(t, s.guard(), "has a new protection")
+		if r := refusal(); r.Added["ssl.client.auth"] == "" || !r.DisablesDeletion || s.brokerFile().settings[synonyms.DeletionDisabled] == "" {
+			t.Errorf("the node would read %+v, beside the file\n%s", r, s.brokerFile().raw)
+		}
+		if err := end(); err != nil || refusal().Added != nil {
+			t.Errorf("the node would still read %+v: %v", refusal(), err)
+		}
+	}
+}
+
+func TestApplyProtectionsSeesWhatTheGuardHasRefused(t *testing.T) {
+	twoPorts := strings.NewReplacer("listeners=SSL://", "listeners=INNER://127.0.0.1:9091,SSL://", "map=", "map=INNER:PLAINTEXT,").Replace(brokerWithTLS(t))
+	for name, add := range map[string]func(*site){
+		"jdk.tls.namedGroups": func(*site) { t.Setenv("KAFKA_OPTS", "-Djdk.tls.namedGroups=x25519") },
+		"listeners": func(s *site) {
+			write(t, s.Source.File, strings.NewReplacer(":9092", ":9094", "SSL:SSL", "SSL:SASL_SSL").Replace(twoPorts))
+		},
+	} {
+		s := started(t, twoPorts)
+		must(Install(InstallOptions{Folder: s.file(1, ""), Group: -1}))
+		add(s)
+		wantError(t, s.guard(), name)
+		t.Setenv("KAFKA_OPTS", "")
+
+		if v := s.service().JudgeProtections(s.brokerFile(), s.config(1)); v.Added[name] == "" {
+			t.Errorf("doctor would say %+v", v)
+		}
+		_, err := s.service().PlanProtections(nil)
+		wantError(t, err, "--give-up "+name)
+		if err := must(s.service().PlanProtections([]string{name})).Write(); err != nil || protections.ReadRefusal(s.service().ConfigFile).Added != nil {
+			t.Errorf("the refusal of %s stays: %v", name, err)
+		}
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"lockstep/internal/adopt/protections"
 	"lockstep/internal/sys/durable"
 	"lockstep/internal/sys/smallfile"
 )
@@ -200,7 +201,7 @@ func (s BrokerService) Release() error {
 	}
 
 	_ = os.Remove(s.unitPath(s.Unit + ".d")) // it fails if the operator has drop-ins there
-	return nil
+	return protections.RemoveRefusal(s.ConfigFile)
 }
 
 // removeAll removes those of the files that exist, durably and in this order.

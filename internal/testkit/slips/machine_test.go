@@ -137,7 +137,7 @@ func (m *machine) startNode() {
 }
 
 func (m *machine) newNode() {
-	n, err := node.NewProcess(m.host, m.config(), "test", m.r.log.Named("node-"+m.String()), node.LogOutput{})
+	n, err := node.NewProcess(m.host, m.config(), "", "test", m.r.log.Named("node-"+m.String()), node.LogOutput{})
 	m.r.must(err)
 	n.WrapStores(slowdisk.Stores(m.pace.Wait))
 	m.node = n
