@@ -101,6 +101,9 @@ func (b *localBroker) Open() error {
 	}
 	b.watchers.wg.Go(func() { b.watch(ctx) })
 	b.watchers.wg.Go(func() { b.watchTransactions(ctx) })
+	if b.auth.protections != nil {
+		b.watchers.wg.Go(func() { b.auth.protections.Run(ctx) })
+	}
 	return nil
 }
 

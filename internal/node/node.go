@@ -321,7 +321,6 @@ func (n *Node) Open() error {
 	}
 	n.background.passing.Go(func() { n.ports.allowed.Run(ctx) })
 	n.background.passing.Go(func() { n.ports.gate.Run(ctx) })
-	n.background.passing.Go(func() { n.broker.auth.protections.Run(ctx) })
 	n.background.passing.Go(func() { n.ports.issued.Run(ctx, n.broker.health, n.broker.network) })
 	n.background.passing.Go(func() { n.runThrottle(ctx) })
 	n.background.passing.Go(func() { n.departures.exchange.Run(ctx) })
