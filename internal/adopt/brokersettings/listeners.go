@@ -58,7 +58,26 @@ func (b Broker) hasStricterListener(earlier Broker, node configs.Config) bool {
 
 // droppedPorts returns the node's listeners whose ports the earlier broker had, and this one has not.
 func (b Broker) droppedPorts(earlier Broker, node configs.Config) []configs.Listener {
-	return where(node.Listeners, func(l configs.Listener) bool { return hasPort(earlier.Listeners, l.Port) && !hasPort(b.Listeners, l.Port) })
+	return where(node.Listeners, func(l configs.Listener) bool {
+		return hasPort(earlier.Listeners, l.Port) && !hasPort(b.Listeners, l.Port)
+	})
+}
+
+// CompareWithoutRecord is Compare for a migrated broker whose earlier listeners are unknown, so that a closed port cannot be told
+// from one that has moved. An open port that only the node has is a loss if the broker asks for TLS or a login elsewhere.
+func CompareWithoutRecord(b Broker, node configs.Config) Losses {
+	lost := Compare(b, node)
+	isProtected := func(l configs.Listener) bool { return l.Encrypted() || l.Authenticated() }
+	if lost[KeyListeners] != "" || slices.Contains(node.Broker.GivenUp, KeyListeners) || !slices.ContainsFunc(b.Listeners, isProtected) {
+		return lost
+	}
+
+	for _, l := range node.Listeners {
+		if !isProtected(l) && !hasPort(b.Listeners, l.Port) {
+			lost[KeyListeners] = fmt.Sprintf("The broker has no port %d, and the node would serve it with %s.", l.Port, l.SecurityProtocol()) + changeListeners
+		}
+	}
+	return lost
 }
 
 // closedPort names a port that the broker has closed, and the node still serves. A listener that has only moved to a new port

@@ -121,7 +121,7 @@ func checkProject(b *container.Broker, m container.Migration, node configs.Confi
 	inEffect := maps.Clone(m.Settings)
 	maps.Copy(inEffect, m.NewSettings)
 
-	lost := brokersettings.Compare(compared(m.Settings, inEffect, b.JavaProperties(), node), node)
+	lost := brokersettings.CompareWithoutRecord(compared(m.Settings, inEffect, b.JavaProperties(), node), node)
 	return lost.CheckWith(nil, func(names []string) string {
 		return fmt.Sprintf("add %s to %s in %s", strings.Join(names, ", "), givenUpKey, m.Config)
 	})

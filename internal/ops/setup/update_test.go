@@ -185,6 +185,13 @@ func TestUpdateFollowsTheBrokersService(t *testing.T) {
 	}
 }
 
+// The node does not serve the other open listener, so that one could pass for the closed port's successor.
+func TestUpdateRefusesAnOpenPortThatTheBrokerHasClosed(t *testing.T) {
+	s := newMovedSite(t, shopCompose, container.OverrideFile)
+	s.edit(s.Source.File, "HOST://:9092", "HOST://:9095,TOOLS://:9096", "HOST:PLAINTEXT", "HOST:SSL,TOOLS:PLAINTEXT")
+	s.refuses("The broker has no port 9092")
+}
+
 func TestUpdateFromBitnamisImageToApaches(t *testing.T) {
 	s := newMovedSite(t, securedBitnami, container.OverrideFile)
 	s.edit(s.Source.File, "bitnami/", "apache/", "KAFKA_CFG_", "KAFKA_", "ann", "bob")
