@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -13,12 +14,21 @@ import (
 
 // upgrade installs a program that is newer than all files so far, and older than all later ones.
 func upgrade(t *testing.T) {
-	const tick = 20 * time.Millisecond // of the clock that the kernel uses for files
 	earlier := ownProgram
 	t.Cleanup(func() { ownProgram = earlier })
-	time.Sleep(tick)
+	awaitNextFileTime(t)
 	ownProgram = write(t, filepath.Join(t.TempDir(), "lockstep"), "")
-	time.Sleep(tick)
+	awaitNextFileTime(t)
+}
+
+// awaitNextFileTime returns when the coarse clock that the kernel uses for files has advanced.
+func awaitNextFileTime(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "clock")
+	now := func() time.Time { return must(os.Stat(write(t, path, "tick"))).ModTime() }
+	first := now()
+	for !now().After(first) {
+		runtime.Gosched()
+	}
 }
 
 func TestFirstChangeAfterAnUpgradeIsNotAccepted(t *testing.T) {
