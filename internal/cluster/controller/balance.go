@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -156,12 +157,7 @@ func (b *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, hea
 		return unplanned(to, "node "+itoa(to)+" reaches more nodes than node "+itoa(b.cfg.Self))
 	}
 	preferred := b.preferredLeader(g)
-	delay := b.cfg.RebalanceDelay
-	g.Read(func(s *fsm.Group) {
-		if len(s.Partitions) == 0 {
-			delay = 0 // no partitions, so no client is disturbed
-		}
-	})
+	delay := b.rebalanceDelay(g, l)
 	if preferred == b.cfg.Self || time.Since(l.Since) < delay || b.contacts.isWorseConnected(preferred, b.cfg.Self, delay) {
 		return transfer{}
 	}
@@ -170,6 +166,22 @@ func (b *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, hea
 		return transfer{}
 	}
 	return planned(preferred, "node "+itoa(preferred)+" is the preferred leader and is healthy")
+}
+
+// byOperator is the reason for the transfers of lockstep transfer.
+const byOperator = "an operator asked for it"
+
+// rebalanceDelay is 0 for a group without partitions, because no client is disturbed, unless an operator has chosen its leader.
+func (b *balancer) rebalanceDelay(g *raftnode.Group, l *raftnode.Leadership) time.Duration {
+	isEmpty := false
+	g.Read(func(s *fsm.Group) { isEmpty = len(s.Partitions) == 0 })
+	isChosen := func(c raftnode.LeaderChange) bool {
+		return c.Group == g.ID && c.Term == l.Term && strings.HasSuffix(c.Why, byOperator)
+	}
+	if isEmpty && !slices.ContainsFunc(b.node.LeaderChanges(), isChosen) {
+		return 0
+	}
+	return b.cfg.RebalanceDelay
 }
 
 // whyWithoutClients explains why a node cannot serve clients although its broker is up. It returns "" if the node can.

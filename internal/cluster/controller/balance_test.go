@@ -46,6 +46,24 @@ func TestLeadershipFollowsTheBroker(t *testing.T) {
 }
 
 // If all brokers are down, no leader hands over.
+// Without an operator's transfer, a group that has no partitions returns to its preferred leader at once.
+func TestOperatorsTransferOfAnEmptyGroupLasts(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.Running(t, func(c *clustertest.Config) { c.RebalanceDelay = time.Minute })
+		m := r.Members[1]
+		<-time.After(5 * time.Second) // in simulated time, until the leaders have settled
+		if err := m.Cluster.Transfer(r.Ctx(), 0, 2); err != nil {
+			t.Fatal(err)
+		}
+
+		<-time.After(5 * time.Second)
+		if leader := m.Node.Catalog().Leader.Get(); leader != 2 {
+			t.Errorf("node %d leads, long before the delay is over", leader)
+		}
+	})
+}
+
 func TestNoTransferWithoutAHealthyNode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -225,7 +225,7 @@ func (c *Controller) transferHere(ctx context.Context, o transferRequest) error 
 	if why := monitor.UnhealthyReason(announced[to]); why != "" {
 		return fmt.Errorf("node %d %s", to, why)
 	}
-	if err := c.runTransfer(ctx, g, planned(to, "an operator asked for it")); err != nil {
+	if err := c.runTransfer(ctx, g, planned(to, byOperator)); err != nil {
 		return err
 	}
 	return awaitNewLeader(ctx, c.electionStepTimeout(g, newLeaderTimeout), &g.Leader, c.cfg.Self, o)
