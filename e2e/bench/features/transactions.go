@@ -10,8 +10,10 @@ import (
 
 var transactionFeatures = []*Feature{
 	{Name: "init-transactional", Title: "InitProducerId with a new transactional id", APIs: keys(kmsg.InitProducerID), Prepare: initTransactional},
-	{Name: "transaction", Title: "A transaction with a record in each of # partitions", APIs: keys(kmsg.AddPartitionsToTxn, kmsg.EndTxn),
+	{Name: "transaction", Title: "A transaction with a record in each of # partitions", APIs: keys(kmsg.EndTxn),
 		Many: 100, Prepare: transaction},
+	{Name: "first-protocol", Title: "A transaction of the first protocol with a record in each of # partitions", APIs: keys(kmsg.AddPartitionsToTxn),
+		Many: 100, Prepare: transactionOfFirstProtocol},
 	{Name: "transaction-offsets", Title: "A transaction that commits the offsets of # partitions", APIs: keys(kmsg.AddOffsetsToTxn, kmsg.TxnOffsetCommit),
 		Many: 1000, Prepare: transactionWithOffsets},
 	{Name: "describe-transactions", Title: "DescribeTransactions of #", APIs: keys(kmsg.DescribeTransactions), Many: 200, Prepare: describeTransactions},
@@ -29,7 +31,23 @@ func initTransactional(s *Session, _ int) Operation {
 
 // transaction lets franz-go choose the newest protocol of each cluster.
 func transaction(s *Session, n int) Operation {
-	t, producer := s.topic(n), s.client(kgo.TransactionalID(freshName()))
+	return transactionBy(s, n, s.client(kgo.TransactionalID(freshName())))
+}
+
+func transactionOfFirstProtocol(s *Session, n int) Operation {
+	return transactionBy(s, n, s.client(kgo.TransactionalID(freshName()), firstProtocol()))
+}
+
+func firstProtocol() kgo.Opt {
+	versions := kversion.Stable()
+	for _, key := range keys(kmsg.InitProducerID, kmsg.TxnOffsetCommit, kmsg.EndTxn) {
+		versions.SetMaxKeyVersion(int16(key), 4)
+	}
+	return kgo.MaxVersions(versions)
+}
+
+func transactionBy(s *Session, n int, producer *kgo.Client) Operation {
+	t := s.topic(n)
 	return Operation{Timed: func() {
 		s.must(producer.BeginTransaction())
 		s.produce(producer, t)
@@ -40,14 +58,10 @@ func transaction(s *Session, n int) Operation {
 	}}
 }
 
-// transactionWithOffsets uses the original protocol on both clusters. Each transaction has a new producer,
+// transactionWithOffsets uses the first protocol on both clusters. Each transaction has a new producer,
 // because Kafka refuses a producer's next transaction until it has written the markers.
 func transactionWithOffsets(s *Session, n int) Operation {
-	original := kversion.Stable()
-	for _, key := range keys(kmsg.InitProducerID, kmsg.TxnOffsetCommit, kmsg.EndTxn) {
-		original.SetMaxKeyVersion(int16(key), 4)
-	}
-	s.admin = s.client(kgo.MaxVersions(original))
+	s.admin = s.client(firstProtocol())
 
 	t, group := s.topic(n), freshName()
 	partitions := each(t.partitions, func(p int32) kmsg.TxnOffsetCommitRequestTopicPartition {
