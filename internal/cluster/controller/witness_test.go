@@ -60,7 +60,7 @@ func TestWitnessIsGivenNothing(t *testing.T) {
 		var before *raftnode.Leadership
 		r.Until("a transfer away from the preferred leader", func() bool {
 			before = g.Leading.Get()
-			return before != nil && one.Transfer(r.Ctx(), 2, 2) == nil
+			return before != nil && g.Transfer(r.Ctx(), 2, "a test") == nil
 		})
 		r.Until("group 2 comes back", func() bool { l := g.Leading.Get(); return l != nil && l.Term > before.Term })
 		r.Until("the refusal of a transfer", func() bool {
