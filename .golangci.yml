@@ -49,7 +49,8 @@ linters:
           list-mode: lax
           files: ["${base-path}/proxy/**", "${base-path}/transport/**", "!$test"]
           allow: [lockstep/internal/sys/watch, lockstep/internal/security/hostrules, lockstep/internal/security/quota, lockstep/internal/kafkaconfig,
-            lockstep/internal/sys/failpoint, lockstep/internal/sys/finding, lockstep/internal/sys/lookup, lockstep/internal/sys/poison, lockstep/internal/sys/tracemark]
+            lockstep/internal/sys/failpoint, lockstep/internal/sys/finding, lockstep/internal/sys/lookup, lockstep/internal/sys/persistent, lockstep/internal/sys/poison,
+            lockstep/internal/sys/tracemark]
           deny:
             - {pkg: lockstep/internal/, desc: "proxy and transport know the core by interfaces of their own"}
             - {pkg: lockstep/fsm, desc: "proxy and transport know the core by interfaces of their own"}

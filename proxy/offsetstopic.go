@@ -13,6 +13,8 @@ import (
 // serves from its memory. It is not among a View's Topics, and no broker has it.
 const OffsetsTopic = "__consumer_offsets"
 
+var offsetsTopicID = [16]byte([]byte("consumer_offsets"))
+
 // OffsetsLog is that partition during one Raft term of the coordinator. Its log start offset is 0.
 type OffsetsLog interface {
 	// Read returns about maxBytes of batches from an offset on, and the log end offset. If there are none, it
@@ -27,7 +29,7 @@ type OffsetsLog interface {
 // Shown returns a topic that clients can see: one of v.Topics, or OffsetsTopic. It returns nil for any other name.
 func (v *View) Shown(name string) *Topic {
 	if name != OffsetsTopic {
-		return v.Topics[name]
+		return v.Topics.Named(name)
 	}
 	p := Partition{Leader: v.Coordinator}
 	for _, n := range v.Nodes {
@@ -36,7 +38,7 @@ func (v *View) Shown(name string) *Topic {
 			p.ISR = append(p.ISR, n.ID)
 		}
 	}
-	return &Topic{Name: name, KafkaID: [16]byte([]byte("consumer_offsets")), Config: map[string]string{kafkaconfig.CleanupPolicy: "compact"},
+	return &Topic{Name: name, KafkaID: offsetsTopicID, Config: map[string]string{kafkaconfig.CleanupPolicy: "compact"},
 		Partitions: []Partition{p}}
 }
 

@@ -14,7 +14,7 @@ type View struct {
 	Controller int32  // a live node; -1 if none is known
 	Nodes      []Node // every member with a broker, by ascending id; one that is being replaced is not alive
 	Witness    bool   // the cluster also has a witness: a voting member without a broker, hidden from clients
-	Topics     map[string]*Topic
+	Topics     Topics
 	Replicas   int32 // how many nodes hold a new partition, a witness included
 
 	// Coordinator is the node that coordinates all consumer groups: the catalog's leader. It is -1
@@ -74,7 +74,7 @@ type Adoption struct {
 // Awaits reports whether a topic is not in the View, and may be adopted.
 func (v *View) Awaits(topic string) bool {
 	_, waiting := slices.BinarySearch(v.Adoption.Waiting, topic)
-	return (waiting || v.Adoption.Unlisted) && v.Topics[topic] == nil
+	return (waiting || v.Adoption.Unlisted) && v.Topics.Named(topic) == nil
 }
 
 // MayLack reports whether a topic, or a partition of it, may exist although the View lacks it. Clients then get a
@@ -234,18 +234,6 @@ func (v *View) Creates(t *Topic, partition int32) bool {
 // NoTopicID stands for no id in requests and responses.
 var NoTopicID [16]byte
 
-// TopicsByID returns the topics by the ids that clients know.
-func (v *View) TopicsByID() map[[16]byte]*Topic {
-	all := make(map[[16]byte]*Topic, len(v.Topics))
-	for _, t := range v.Topics {
-		all[t.KafkaID] = t
-	}
-	offsets := v.Shown(OffsetsTopic)
-	all[offsets.KafkaID] = offsets
-	delete(all, NoTopicID)
-	return all
-}
-
 // HasID reports whether the topic of this name has this id.
 func (v *View) HasID(name string, id [16]byte) bool {
 	t := v.Shown(name)
@@ -299,7 +287,7 @@ func (t *Topic) At(partition int32) TopicPartition {
 
 // Serves returns a topic, and 0 if this node serves the partition, else the error for clients.
 func (v *View) Serves(topic string, partition int32) (*Topic, int16) {
-	t := v.Topics[topic]
+	t := v.Topics.Named(topic)
 	switch {
 	case !t.Has(partition) && v.MayLack(topic): // clients ask Metadata again
 		return nil, kerr.NotLeaderForPartition.Code
@@ -314,7 +302,7 @@ func (v *View) Serves(topic string, partition int32) (*Topic, int16) {
 // StillLeads reports whether the View has the same topic with its partition led by this node. A
 // topic that was deleted and created again is another one.
 func (v *View) StillLeads(t *Topic, partition int32) bool {
-	now := v.Topics[t.Name]
+	now := v.Topics.Named(t.Name)
 	return now != nil && now.ID == t.ID && v.Leads(now, partition)
 }
 

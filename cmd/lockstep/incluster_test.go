@@ -190,10 +190,10 @@ func (c *inCluster) led(at int32, topic string, avoid ...int32) (leaders []int32
 	c.t.Helper()
 	c.shown(at, fmt.Sprintf("leaders of %s other than %v", topic, avoid), func(v *proxy.View) bool {
 		leaders = nil
-		if v.Topics[topic] == nil {
+		if v.Topics.Named(topic) == nil {
 			return false
 		}
-		for _, p := range v.Topics[topic].Partitions {
+		for _, p := range v.Topics.Named(topic).Partitions {
 			if p.Leader < 1 || slices.Contains(avoid, p.Leader) {
 				return false
 			}
@@ -377,7 +377,9 @@ func replicate(t *testing.T, c *inCluster) {
 	join(want, c.produce(cl, "t", "brokerless", 3, 5))
 	c.startBroker(sick, dir)
 	for id := range c.nodes {
-		c.shown(id, "three brokers", func(v *proxy.View) bool { return v.Topics["t"] != nil && len(v.Topics["t"].Partitions[0].ISR) == 3 })
+		c.shown(id, "three brokers", func(v *proxy.View) bool {
+			return v.Topics.Named("t") != nil && len(v.Topics.Named("t").Partitions[0].ISR) == 3
+		})
 	}
 
 	c.identical()

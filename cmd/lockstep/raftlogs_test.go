@@ -18,7 +18,7 @@ const ballastBytes = 100 << 10
 // raftLog returns the log of a running node, nil while the node knows no topic.
 func (c *inCluster) raftLog(id int32) apply.Log {
 	m := c.nodes[id].app.Monitor()
-	for _, topic := range m.View().Topics {
+	for _, topic := range m.View().Topics.All() {
 		if g := m.GroupOf(topic.ID, 0); g != nil {
 			return g.Log()
 		}

@@ -53,7 +53,7 @@ func TestProducersAreRefusedAtTheReserve(t *testing.T) {
 	c.stop(3)
 	c.awaitOutput(2, statusCommand, nil, 1, `clients: partly served: producers are refused`, `cause: +the disk of node 1 is full`)
 	for _, id := range []int32{1, 2} {
-		c.shown(id, "full disks", func(v *proxy.View) bool { return v.Topics["t"].Partitions[0].Full })
+		c.shown(id, "full disks", func(v *proxy.View) bool { return v.Topics.Named("t").Partitions[0].Full })
 	}
 	cl := c.client(c.kafka(1), kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.LeaderAck()), kgo.RecordRetries(1))
 	c.led(1, "t", 3)

@@ -37,7 +37,7 @@ func (c *inCluster) commit(group, topic string, offset int64) {
 	req := kmsg.NewPtrOffsetCommitRequest()
 	p := kmsg.NewOffsetCommitRequestTopicPartition()
 	p.Offset = offset
-	req.Group, req.Topics = group, []kmsg.OffsetCommitRequestTopic{{Topic: topic, TopicID: c.nodes[1].app.Monitor().View().Topics[topic].KafkaID, Partitions: []kmsg.OffsetCommitRequestTopicPartition{p}}}
+	req.Group, req.Topics = group, []kmsg.OffsetCommitRequestTopic{{Topic: topic, TopicID: c.nodes[1].app.Monitor().View().Topics.Named(topic).KafkaID, Partitions: []kmsg.OffsetCommitRequestTopicPartition{p}}}
 	if got := c.request(1, req).(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0]; got.ErrorCode != 0 {
 		c.t.Fatalf("commit: %+v", got)
 	}
@@ -90,7 +90,7 @@ func restoreDeleted(t *testing.T, witness int32, weak ...weakbroker.Weakness) {
 	c.prints(2, restoreCommand, []string{"--topic", "orders", "--yes"}, 0, `restored; `)
 	c.prints(2, restoreCommand, []string{"--topic", "empty", "--yes"}, 0, `empty +2 +0 `)
 	c.prints(1, restoreCommand, []string{"--topic", "orders", "--at", time.Now().Add(-time.Hour).Format(time.RFC3339), "--as", "x/y"}, 2, `is not a valid topic name`)
-	if shown, _ := c.nodes[2].app.Monitor().View().Topics["orders"].Partitions[0].AsShown(); len(shown) != 1 {
+	if shown, _ := c.nodes[2].app.Monitor().View().Topics.Named("orders").Partitions[0].AsShown(); len(shown) != 1 {
 		t.Errorf("the topic had replication factor 1, and shows the replicas %v", shown)
 	}
 	if r := c.next("shop", "orders"); r.Offset != 2 {

@@ -22,7 +22,7 @@ func (c *inCluster) setCleanupPolicy(topic, policy string) {
 	if err := kerr.ErrorForCode(c.request(1, req).(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorCode); err != nil {
 		c.t.Fatal(err)
 	}
-	c.shown(1, "the policy", func(v *proxy.View) bool { return v.Topics[topic].Config["cleanup.policy"] == policy })
+	c.shown(1, "the policy", func(v *proxy.View) bool { return v.Topics.Named(topic).Config["cleanup.policy"] == policy })
 }
 
 // produceSavedAsOlderCommand leaves the check to the node.

@@ -28,10 +28,10 @@ func TestLeaderThatNoClientReachesIsNamed(t *testing.T) {
 
 	var partition int
 	c.shown(1, "node 2 as a leader", func(v *proxy.View) bool {
-		if v.Topics["t"] == nil {
+		if v.Topics.Named("t") == nil {
 			return false
 		}
-		partition = slices.IndexFunc(v.Topics["t"].Partitions, func(p proxy.Partition) bool { return p.Leader == 2 })
+		partition = slices.IndexFunc(v.Topics.Named("t").Partitions, func(p proxy.Partition) bool { return p.Leader == 2 })
 		return partition >= 0
 	})
 	// Status counts a replica of the new topic only after its node has announced it.

@@ -57,7 +57,7 @@ func TestAdoptTakesTheOnlyCopy(t *testing.T) {
 		if ids := held[2].Asked; len(ids) != 1 || ids[0] != got.TopicID {
 			t.Errorf("the source was read for topic ids %v, adopted was %d", ids, got.TopicID)
 		}
-		if a := r.Produce(r.LeaderOf((uint32(got.TopicID)-1)%clustertest.Groups), m.Cluster.View().Topics["old"], 0, clustertest.Batch(-1, 0, "new")); a.Code != 0 || a.BaseOffset != 5 {
+		if a := r.Produce(r.LeaderOf((uint32(got.TopicID)-1)%clustertest.Groups), m.Cluster.View().Topics.Named("old"), 0, clustertest.Batch(-1, 0, "new")); a.Code != 0 || a.BaseOffset != 5 {
 			t.Errorf("the next record: %+v", a)
 		}
 		if _, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: "old"}); err == nil {

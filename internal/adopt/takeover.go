@@ -282,7 +282,7 @@ func (a *Adopter) awaitLeaders(ctx context.Context) {
 	defer cancel()
 	for v := range watch.Changes(ctx, a.view.Changed) {
 		ready := v.CatalogReady && !v.Adoption.Unlisted && v.Coordinator >= 0 && (!v.Adoption.Transactional || v.Transactions || v.NoTransactions != "")
-		for _, t := range v.Topics {
+		for _, t := range v.Topics.All() {
 			ready = ready && !slices.ContainsFunc(t.Partitions, func(p proxy.Partition) bool { return p.Leader < 0 })
 		}
 		if ready {

@@ -83,8 +83,8 @@ func TestNothingIsCreatedBeforeEveryBrokerIsSurveyed(t *testing.T) {
 		if got, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: "empty"}); err != nil || !slices.Equal(got.Sources, []int32{3}) {
 			t.Fatalf("a topic without records: %+v, %v", got, err)
 		}
-		if v := m.Cluster.View(); v.Topics["empty"].Config["retention.ms"] != "9" || !slices.Equal(v.Adoption.Waiting, []string{"orders"}) {
-			t.Errorf("its settings are %v, and %v wait", v.Topics["empty"].Config, v.Adoption.Waiting)
+		if v := m.Cluster.View(); v.Topics.Named("empty").Config["retention.ms"] != "9" || !slices.Equal(v.Adoption.Waiting, []string{"orders"}) {
+			t.Errorf("its settings are %v, and %v wait", v.Topics.Named("empty").Config, v.Adoption.Waiting)
 		}
 	})
 }
@@ -193,14 +193,14 @@ func TestTakeOver(t *testing.T) {
 		close(entered)
 		r.Sees(m, "the end", func(s *monitor.Published) bool { return !s.View.Adoption.Unlisted })
 		v := m.Cluster.View()
-		if orders := v.Topics["orders"]; orders == nil || orders.KafkaID != [16]byte{'o'} || orders.BatchEpoch(0) != 4 || orders.LeaderEpoch(0) <= 4 {
+		if orders := v.Topics.Named("orders"); orders == nil || orders.KafkaID != [16]byte{'o'} || orders.BatchEpoch(0) != 4 || orders.LeaderEpoch(0) <= 4 {
 			t.Fatalf("clients see %+v", orders)
 		}
 		if !access.Load() || !m.Cluster.Transactions.HasID("a") || !v.Adoption.Transactional || !v.Awaits("damaged") {
 			t.Errorf("rules adopted: %t; %+v", access.Load(), v.Adoption)
 		}
 		for _, name := range []string{"orders", "halfway", "late"} {
-			if a := repeat(r, v.Topics[name]); a.Code != 0 || a.BaseOffset != 4 {
+			if a := repeat(r, v.Topics.Named(name)); a.Code != 0 || a.BaseOffset != 4 {
 				t.Errorf("a batch that the broker has in %s: %+v", name, a)
 			}
 		}
@@ -224,7 +224,7 @@ func TestTakeOverLeavesAHangingTransactionToTheOperator(t *testing.T) {
 		})
 		m := r.Members[1]
 		r.Sees(m, "the end", func(s *monitor.Published) bool { return !s.View.Adoption.Unlisted })
-		if m.Cluster.View().Topics["hanging"] != nil {
+		if m.Cluster.View().Topics.Named("hanging") != nil {
 			t.Fatal("the node has aborted the transaction by itself")
 		}
 
@@ -283,7 +283,9 @@ func TestTopicThatIsAdoptedLaterKnowsItsProducers(t *testing.T) {
 		})
 		close(brokers[1].settle) // not earlier: a group with a partition does not go to its preferred leader at once
 		m := r.Members[2]
-		r.Sees(m, "the end of the takeover", func(s *monitor.Published) bool { return s.View.Topics["first"] != nil && !s.View.Adoption.Unlisted })
+		r.Sees(m, "the end of the takeover", func(s *monitor.Published) bool {
+			return s.View.Topics.Named("first") != nil && !s.View.Adoption.Unlisted
+		})
 		r.Settle()
 		// Producer 7 of another broker is not the client that has this id now.
 		for name, want := range map[string]struct {
@@ -294,8 +296,8 @@ func TestTopicThatIsAdoptedLaterKnowsItsProducers(t *testing.T) {
 			if _, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: name}); err != nil {
 				t.Fatal(err)
 			}
-			r.Sees(m, name, func(s *monitor.Published) bool { return s.View.Topics[name] != nil })
-			if a := repeat(r, m.Cluster.View().Topics[name]); a.Code != 0 || a.BaseOffset != want.offset {
+			r.Sees(m, name, func(s *monitor.Published) bool { return s.View.Topics.Named(name) != nil })
+			if a := repeat(r, m.Cluster.View().Topics.Named(name)); a.Code != 0 || a.BaseOffset != want.offset {
 				t.Errorf("the batch in %s: %+v, want offset %d", name, a, want.offset)
 			}
 		}

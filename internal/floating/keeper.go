@@ -274,7 +274,7 @@ func (k *Keeper) shouldStandIn(a configs.FloatingAddress, chosen bool, s address
 const electionWait = 3 * time.Second
 
 func allLedByOtherNodes(v *proxy.View, node int32) bool {
-	for _, t := range v.Topics {
+	for _, t := range v.Topics.All() {
 		if slices.ContainsFunc(t.Partitions, func(p proxy.Partition) bool { return p.Leader < 0 || p.Leader == node }) {
 			return false
 		}

@@ -196,7 +196,7 @@ func (m *machine) Changed() (*proxy.View, <-chan struct{}) {
 	v := &proxy.View{Nodes: []proxy.Node{{ID: m.id, Alive: m.BrokerServes()}}}
 	m.s.change(func() {
 		if m.s.electing {
-			v.Topics = map[string]*proxy.Topic{"t": {Partitions: []proxy.Partition{{Leader: -1}}}}
+			v.Topics = proxy.TopicsOf(&proxy.Topic{Name: "t", Partitions: []proxy.Partition{{Leader: -1}}})
 		}
 	})
 	if len(m.FloatingReports()) == 0 {

@@ -143,7 +143,7 @@ func (p savedProducer) topic(ctx context.Context, name string) (*proxy.Topic, er
 		return nil, err
 	}
 
-	t := p.n.parts.Monitor.View().Topics[name]
+	t := p.n.parts.Monitor.View().Topics.Named(name)
 	if t == nil || len(t.Partitions) == 0 || name == proxy.OffsetsTopic {
 		return nil, fmt.Errorf("the cluster has no topic %q: create it first", name)
 	}
@@ -175,7 +175,7 @@ func (p savedProducer) Produce(ctx context.Context, topic string, partition int3
 }
 
 func (p savedProducer) produceAtLeader(ctx context.Context, b savedBatch) (savedOutcome, error) {
-	t := p.n.parts.Monitor.View().Topics[b.Topic]
+	t := p.n.parts.Monitor.View().Topics.Named(b.Topic)
 	if t == nil || !t.Has(b.Partition) {
 		return savedOutcome{kerr.InvalidTopicException.Code, "It was deleted."}, nil
 	}

@@ -27,7 +27,7 @@ func topicChanges(r *clustertest.Rig, m *clustertest.Member) []func(name string)
 			})
 		},
 		func(name string) error { return m.Cluster.CreatePartitions(r.Ctx(), name, 3) },
-		func(name string) error { return m.Cluster.DeleteTopic(r.Ctx(), m.Cluster.View().Topics[name]) },
+		func(name string) error { return m.Cluster.DeleteTopic(r.Ctx(), m.Cluster.View().Topics.Named(name)) },
 	}
 }
 

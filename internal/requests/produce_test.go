@@ -51,7 +51,7 @@ func TestAppend(t *testing.T) {
 			t.Errorf("larger than an entry: %+v", a)
 		}
 		other := r.Members[lead.ID%3+1]
-		r.Sees(other, "the topic", func(s *monitor.Published) bool { return s.View.Topics["t"] != nil })
+		r.Sees(other, "the topic", func(s *monitor.Published) bool { return s.View.Topics.Named("t") != nil })
 		if a := r.Produce(other, topic, 0, clustertest.Batch(pid, 3, "v")); a.Code != kerr.NotLeaderForPartition.Code {
 			t.Errorf("at another node: %+v", a)
 		}

@@ -24,18 +24,18 @@ func TestReassignmentChangesOnlyWhatIsShown(t *testing.T) {
 
 		r.Stop(3)
 		r.Sees(m, "two copies of every partition", func(s *monitor.Published) bool {
-			return !slices.ContainsFunc(s.View.Topics["t"].Partitions, func(p proxy.Partition) bool {
+			return !slices.ContainsFunc(s.View.Topics.Named("t").Partitions, func(p proxy.Partition) bool {
 				inSync, _ := p.Copies()
 				return inSync != 2 || p.Leader < 0 || p.Leader == 3
 			})
 		})
 
 		for _, step := range []struct{ factor, required int }{{1, 2}, {3, 3}} {
-			if err := m.Cluster.ReassignTopic(r.Ctx(), m.Cluster.View().Topics["t"], int32(step.factor)); err != nil {
+			if err := m.Cluster.ReassignTopic(r.Ctx(), m.Cluster.View().Topics.Named("t"), int32(step.factor)); err != nil {
 				t.Fatal(err)
 			}
 
-			for _, p := range m.Cluster.View().Topics["t"].Partitions {
+			for _, p := range m.Cluster.View().Topics.Named("t").Partitions {
 				shown, _ := p.AsShown()
 				if inSync, required := p.Copies(); len(shown) != step.factor || len(p.Replicas) != 3 || inSync != 2 || required != step.required {
 					t.Errorf("%+v: %v are shown of %+v", step, shown, p)
@@ -54,7 +54,7 @@ func TestConfigsKeepTheNamesThatTheyWereSetWith(t *testing.T) {
 		if err := m.Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "t", Partitions: 1, Config: config}); err != nil {
 			t.Fatal(err)
 		}
-		if got := m.Cluster.View().Topics["t"].Config; !maps.Equal(got, config) {
+		if got := m.Cluster.View().Topics.Named("t").Config; !maps.Equal(got, config) {
 			t.Errorf("the topic has %v", got)
 		}
 	})

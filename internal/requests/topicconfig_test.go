@@ -45,7 +45,7 @@ func TestTopicConfigFromEveryNode(t *testing.T) {
 		wg.Wait()
 		want := strconv.Itoa(3 * each)
 		for _, m := range r.Members {
-			r.Sees(m, "every change", func(s *monitor.Published) bool { return s.View.Topics["a"].Config["retention.ms"] == want })
+			r.Sees(m, "every change", func(s *monitor.Published) bool { return s.View.Topics.Named("a").Config["retention.ms"] == want })
 			for g := range uint32(clustertest.Groups) {
 				r.Holds(m, g, "the settings", func(s *fsm.Group) (ok bool) {
 					for _, o := range s.Topics {
@@ -81,7 +81,7 @@ func TestTopicHereAtAFollower(t *testing.T) {
 			m := r.Members[int32(1+i/4)]
 			var topic *proxy.Topic
 			r.Sees(m, "the topic", func(s *monitor.Published) bool {
-				topic = s.View.Topics[name]
+				topic = s.View.Topics.Named(name)
 				return topic != nil && len(topic.Partitions) > 0
 			})
 			m.Cluster.TopicHere(r.Ctx(), topic)

@@ -38,7 +38,7 @@ func start(t *testing.T, with starter, edit func(*clustertest.Config)) *rig {
 	})}
 	r.topic = r.Create(r.Members[1], "orders", clustertest.Groups)
 	for _, m := range r.Members {
-		r.Sees(m, "the topic", func(s *monitor.Published) bool { return s.View.Topics["orders"] != nil })
+		r.Sees(m, "the topic", func(s *monitor.Published) bool { return s.View.Topics.Named("orders") != nil })
 	}
 	return r
 }

@@ -271,7 +271,7 @@ func (c *configChange) alterTopics(ctx context.Context, topics []*alteredResourc
 	v := c.r.ViewFor(ctx, hasTopics(names))
 	c.r.Each(len(topics), func(i int) {
 		res := topics[i]
-		topic := v.Topics[res.name]
+		topic := v.Topics.Named(res.name)
 		if res.problem == nil && topic == nil {
 			res.problem = v.MissingTopic(res.name)
 		}
@@ -317,7 +317,7 @@ func awaitTopics(r *client.Request, names []string) {
 	defer cancel()
 	v := r.ViewFor(ctx, hasTopics(names))
 	for _, name := range names {
-		if t := v.Topics[name]; t != nil {
+		if t := v.Topics.Named(name); t != nil {
 			r.Cluster.TopicHere(ctx, t)
 		}
 	}

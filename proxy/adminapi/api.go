@@ -54,6 +54,6 @@ func withTimeout(r *client.Request, millis int32) (context.Context, context.Canc
 // hasTopics reports whether a View has all of the topics.
 func hasTopics(names []string) func(*proxy.View) bool {
 	return func(v *proxy.View) bool {
-		return !slices.ContainsFunc(names, func(name string) bool { return v.Topics[name] == nil })
+		return !slices.ContainsFunc(names, func(name string) bool { return v.Topics.Named(name) == nil })
 	}
 }

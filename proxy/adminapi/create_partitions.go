@@ -39,7 +39,7 @@ func createPartitions(r *client.Request, req *kmsg.CreatePartitionsRequest) (kms
 		if problems[i] != nil {
 			continue
 		}
-		if added := int(t.Count) - len(v.Topics[t.Topic].Partitions); total+added > MaxNewPartitions {
+		if added := int(t.Count) - len(v.Topics.Named(t.Topic).Partitions); total+added > MaxNewPartitions {
 			problems[i] = tooManyPartitions
 		} else {
 			total += added
@@ -58,7 +58,7 @@ func createPartitions(r *client.Request, req *kmsg.CreatePartitionsRequest) (kms
 // checkNewPartitions says what is wrong with raising a topic's number of partitions
 // (ReplicationControlManager.createPartitions).
 func checkNewPartitions(v *proxy.View, t *kmsg.CreatePartitionsRequestTopic) *proxy.KafkaError {
-	topic := v.Topics[t.Topic]
+	topic := v.Topics.Named(t.Topic)
 	if topic == nil {
 		return v.MissingTopic(t.Topic)
 	}

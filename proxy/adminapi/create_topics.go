@@ -32,7 +32,7 @@ func createTopics(r *client.Request, req *kmsg.CreateTopicsRequest) (kmsg.Respon
 	ctx, cancel := withTimeout(r, req.TimeoutMillis)
 	defer cancel()
 	awaitExpected(ctx, r, req.Topics, func(v *proxy.View, t *kmsg.CreateTopicsRequestTopic) *proxy.KafkaError {
-		if v.Topics[t.Topic] != nil {
+		if v.Topics.Named(t.Topic) != nil {
 			return nil // more nodes would not change the error
 		}
 		_, p := NewTopic(r.Settings, v, t)
@@ -110,7 +110,7 @@ func createdTopic(v *proxy.View, spec proxy.TopicSpec, p *proxy.KafkaError) kmsg
 	if spec.Replicas > 0 {
 		rt.ReplicationFactor = int16(spec.Replicas)
 	}
-	if t := v.Topics[spec.Name]; t != nil {
+	if t := v.Topics.Named(spec.Name); t != nil {
 		rt.TopicID = t.KafkaID
 		if len(t.Partitions) > 0 && len(t.Partitions[0].Replicas) > 0 {
 			_, all := t.Partitions[0].Copies()
@@ -157,21 +157,17 @@ func checkNewTopics(s *topicsettings.Effective, v *proxy.View, topics []kmsg.Cre
 // repeatedTopic is the error of a topic that a request names more than once.
 var repeatedTopic = proxy.Errorf(kerr.InvalidRequest, "the request names this topic more than once")
 
-// topicNames holds the existing topic names, to detect collisions.
+// topicNames holds the names of the existing topics, and of those that a request has created so far, to detect collisions.
 type topicNames struct {
-	exact  map[string]*proxy.Topic
-	folded map[string]string // from what kafkawire.FoldTopicName returns, to the name
+	existing proxy.Topics
+	added    map[string]string // from what kafkawire.FoldTopicName returns, to the name
 }
 
 func newTopicNames(v *proxy.View) *topicNames {
-	n := &topicNames{exact: v.Topics, folded: make(map[string]string)}
-	for name := range v.Topics {
-		n.add(name)
-	}
-	return n
+	return &topicNames{existing: v.Topics, added: make(map[string]string)}
 }
 
-func (n *topicNames) add(name string) { n.folded[kafkawire.FoldTopicName(name)] = name }
+func (n *topicNames) add(name string) { n.added[kafkawire.FoldTopicName(name)] = name }
 
 func (n *topicNames) check(name string) *proxy.KafkaError {
 	if p := kafkawire.TopicNameProblem(name); p != "" {
@@ -180,10 +176,10 @@ func (n *topicNames) check(name string) *proxy.KafkaError {
 	if kafkawire.IsInternalTopic(name) {
 		return proxy.Errorf(kerr.InvalidTopicException, "this name belongs to the brokers' internal topics")
 	}
-	if n.exact[name] != nil {
+	if n.existing.Named(name) != nil {
 		return proxy.Errorf(kerr.TopicAlreadyExists, "topic %q already exists", name)
 	}
-	if other, ok := n.folded[kafkawire.FoldTopicName(name)]; ok {
+	if other := cmp.Or(n.added[kafkawire.FoldTopicName(name)], n.existing.Colliding(name)); other != "" {
 		return proxy.Errorf(kerr.InvalidTopicException, "topic %q collides with %q: '.' and '_' are the same in metric names", name, other)
 	}
 	return nil

@@ -40,7 +40,7 @@ func deleteRecords(r *client.Request, req *kmsg.DeleteRecordsRequest) (kmsg.Resp
 				low := int64(0)
 				err := ctx.Err() // nothing more is proposed after the deadline
 				if err == nil {
-					low, err = r.Cluster.DeleteRecords(ctx, v.Topics[t.Topic], asked.Partition, asked.Offset)
+					low, err = r.Cluster.DeleteRecords(ctx, v.Topics.Named(t.Topic), asked.Partition, asked.Offset)
 				}
 				p.ErrorCode, _ = proxy.AsKafkaError(err).Wire()
 				if err == nil {

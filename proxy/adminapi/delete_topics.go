@@ -24,7 +24,7 @@ func deleteTopics(r *client.Request, req *kmsg.DeleteTopicsRequest) (kmsg.Respon
 	}
 
 	v := r.ViewFor(ctx, func(v *proxy.View) bool {
-		return !slices.ContainsFunc(topicsToDelete(v, req), func(t topicToDelete) bool { return t.wrong != nil || v.Topics[t.name] == nil })
+		return !slices.ContainsFunc(topicsToDelete(v, req), func(t topicToDelete) bool { return t.wrong != nil || v.Topics.Named(t.name) == nil })
 	})
 	topics := topicsToDelete(v, req)
 	var names []string
@@ -46,15 +46,15 @@ func deleteTopics(r *client.Request, req *kmsg.DeleteTopicsRequest) (kmsg.Respon
 			rt.Topic = kmsg.StringPtr(t.name)
 		}
 		p := cmp.Or(t.wrong, hidden)
-		if p == nil && v.Topics[t.name] == nil { // before DELETE is checked (ControllerApis.deleteTopics)
+		if p == nil && v.Topics.Named(t.name) == nil { // before DELETE is checked (ControllerApis.deleteTopics)
 			p = v.MissingTopic(t.name)
 		}
 		if p == nil {
 			p = allowed.May(rights.Delete, t.name).Problem()
 		}
 		if p == nil {
-			rt.TopicID = v.Topics[t.name].KafkaID
-			p = proxy.AsKafkaError(r.Cluster.DeleteTopic(ctx, v.Topics[t.name]))
+			rt.TopicID = v.Topics.Named(t.name).KafkaID
+			p = proxy.AsKafkaError(r.Cluster.DeleteTopic(ctx, v.Topics.Named(t.name)))
 		}
 		rt.ErrorCode, rt.ErrorMessage = p.Wire()
 		resp.Topics[i] = rt
@@ -110,11 +110,10 @@ func namedTopics(req *kmsg.DeleteTopicsRequest) (asked []topicToDelete) {
 // topicsToDelete reads which topics a request names, each once.
 func topicsToDelete(v *proxy.View, req *kmsg.DeleteTopicsRequest) []topicToDelete {
 	asked := namedTopics(req)
-	byID := v.TopicsByID()
 	at := make(map[topicKey]int)
 	out := asked[:0]
 	for _, t := range asked {
-		topic := byID[t.id]
+		topic := v.ShownByID(t.id)
 		key := topicKey{id: t.id}
 		switch {
 		case t.given != nil && t.id != proxy.NoTopicID:

@@ -22,7 +22,7 @@ func describeLogDirs(r *client.Request, req *kmsg.DescribeLogDirsRequest) (kmsg.
 	v := r.Cluster.View()
 	for i := range resp.Dirs {
 		dir := &resp.Dirs[i]
-		dir.Topics = slices.DeleteFunc(dir.Topics, func(t kmsg.DescribeLogDirsResponseDirTopic) bool { return v.Topics[t.Topic] == nil })
+		dir.Topics = slices.DeleteFunc(dir.Topics, func(t kmsg.DescribeLogDirsResponseDirTopic) bool { return v.Topics.Named(t.Topic) == nil })
 	}
 	return resp, nil
 }

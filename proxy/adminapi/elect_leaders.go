@@ -1,7 +1,6 @@
 package adminapi
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -31,9 +30,9 @@ func electLeaders(r *client.Request, req *kmsg.ElectLeadersRequest) (kmsg.Respon
 	v := r.ViewWith(client.PartitionsOf(req))
 	all := req.Topics == nil
 	if all {
-		for _, name := range slices.Sorted(maps.Keys(v.Topics)) {
+		for _, name := range slices.Sorted(slices.Values(v.Topics.Names())) {
 			t := kmsg.ElectLeadersRequestTopic{Topic: name}
-			for i := range v.Topics[name].Partitions {
+			for i := range v.Topics.Named(name).Partitions {
 				t.Partitions = append(t.Partitions, int32(i))
 			}
 			req.Topics = append(req.Topics, t)
@@ -58,7 +57,7 @@ func electLeaders(r *client.Request, req *kmsg.ElectLeadersRequest) (kmsg.Respon
 
 // shownPartition finds a partition by the name of its topic.
 func shownPartition(v *proxy.View, topic string, partition int32) (*proxy.Partition, *proxy.KafkaError) {
-	t := v.Topics[topic]
+	t := v.Topics.Named(topic)
 	if t == nil || !t.Has(partition) && !v.CatalogReady {
 		return nil, v.MissingTopic(topic)
 	}

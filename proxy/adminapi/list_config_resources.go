@@ -56,7 +56,7 @@ func configResources(v *proxy.View, listener string, asked []int8, groups []stri
 		switch {
 		case !slices.Contains(asked, kind):
 		case kind == int8(kmsg.ConfigResourceTypeTopic):
-			names = slices.Sorted(maps.Keys(v.Topics))
+			names = slices.Sorted(slices.Values(v.Topics.Names()))
 		case kind == int8(kmsg.ConfigResourceTypeGroupConfig):
 			names = groups
 		case isBroker(kmsg.ConfigResourceType(kind)):

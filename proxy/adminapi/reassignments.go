@@ -47,7 +47,7 @@ func alterPartitionReassignments(r *client.Request, req *kmsg.AlterPartitionAssi
 			}
 
 			if changes[t.Topic] == nil {
-				changes[t.Topic] = &factorChange{topic: v.Topics[t.Topic], factor: len(want.Replicas)}
+				changes[t.Topic] = &factorChange{topic: v.Topics.Named(t.Topic), factor: len(want.Replicas)}
 			}
 			changes[t.Topic].add(len(want.Replicas), result)
 		}

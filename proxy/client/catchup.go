@@ -93,7 +93,7 @@ func (r *Request) ViewServing(look func() *proxy.View, asked Partitions) *proxy.
 func (r *Request) ViewServingWithin(limit time.Duration, look func() *proxy.View, asked Partitions) *proxy.View {
 	ready := func(v *proxy.View) bool {
 		for topic, partition := range asked {
-			if t := v.Topics[topic]; t.Has(partition) && !v.Leads(t, partition) && !v.Creates(t, partition) && r.Cluster.AboutToLead(t.At(partition)) {
+			if t := v.Topics.Named(topic); t.Has(partition) && !v.Leads(t, partition) && !v.Creates(t, partition) && r.Cluster.AboutToLead(t.At(partition)) {
 				return false
 			}
 		}

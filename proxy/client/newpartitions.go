@@ -19,7 +19,7 @@ const (
 func AllCreated(asked Partitions) func(*proxy.View) bool {
 	return func(v *proxy.View) bool {
 		for topic, partition := range asked {
-			if v.Creates(v.Topics[topic], partition) {
+			if v.Creates(v.Topics.Named(topic), partition) {
 				return false
 			}
 		}
@@ -34,7 +34,7 @@ func (r *Request) awaitCreated(limit time.Duration, v *proxy.View, asked Partiti
 	}
 
 	for topic, partition := range asked {
-		if v.Leads(v.Topics[topic], partition) {
+		if v.Leads(v.Topics.Named(topic), partition) {
 			limit = min(limit, maxWaitBesideServed)
 			break
 		}

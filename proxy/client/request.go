@@ -45,7 +45,6 @@ type Conn struct {
 	Stop  func(cause error)                             // stops reading, from any goroutine; requests that were read still get responses
 
 	Permissions rights.Client
-	topicNames  map[[16]byte]string // see NamesOf
 
 	waits viewWaits
 }

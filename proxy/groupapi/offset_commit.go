@@ -50,7 +50,7 @@ func offsetCommit(r *client.Request, req *kmsg.OffsetCommitRequest) (kmsg.Respon
 
 // hasAdopted reports whether a commit names a topic that was adopted.
 func hasAdopted(v *proxy.View, resp *kmsg.OffsetCommitResponse) bool {
-	return slices.ContainsFunc(resp.Topics, func(t kmsg.OffsetCommitResponseTopic) bool { return v.Topics[t.Topic].AdoptedEpoch(0) >= 0 })
+	return slices.ContainsFunc(resp.Topics, func(t kmsg.OffsetCommitResponseTopic) bool { return v.Topics.Named(t.Topic).AdoptedEpoch(0) >= 0 })
 }
 
 // newCommitResponse prepares the response. As in Kafka, a topic that is named without a partition is left out, unless it is
@@ -72,7 +72,7 @@ func newCommitResponse(v *proxy.View, req *kmsg.OffsetCommitRequest, code func(t
 // toCommit returns the offsets of the partitions that have no error yet, and pointers to their error codes in resp.
 func toCommit(v *proxy.View, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse) (offsets []proxy.OffsetToCommit, codes []*int16) {
 	for i, t := range req.Topics {
-		topic := v.Topics[t.Topic]
+		topic := v.Topics.Named(t.Topic)
 		for j, p := range t.Partitions {
 			code := &resp.Topics[i].Partitions[j].ErrorCode
 			switch {

@@ -25,7 +25,7 @@ func offsetDelete(r *client.Request, req *kmsg.OffsetDeleteRequest) (kmsg.Respon
 		topics[i].Topic = t.Topic
 		for _, p := range t.Partitions {
 			if p.ErrorCode == 0 {
-				topics[i].Partitions = append(topics[i].Partitions, proxy.TopicPartition{Topic: v.Topics[t.Topic].ID, Partition: p.Partition})
+				topics[i].Partitions = append(topics[i].Partitions, proxy.TopicPartition{Topic: v.Topics.Named(t.Topic).ID, Partition: p.Partition})
 			}
 		}
 	}
@@ -57,7 +57,7 @@ func deletableOffsets(r *client.Request, v *proxy.View, req *kmsg.OffsetDeleteRe
 	client.Outline(resp, req)
 	for _, t := range resp.Topics {
 		denied := allowed.May(rights.Read, t.Topic).Code(kerr.CoordinatorNotAvailable)
-		topic := v.Topics[t.Topic]
+		topic := v.Topics.Named(t.Topic)
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
 			p.ErrorCode = denied

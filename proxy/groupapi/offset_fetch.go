@@ -192,7 +192,7 @@ func shownOffset(r *client.Request, partition int32, c *proxy.CommittedOffset, d
 // it, so librdkafka would treat every new position as stale and stop committing. A consumer that validated an epoch below the topic's
 // offset might be sent back to the start of the log. An offset of 1 continues no deleted topic, so a client's default of 0 stays.
 func shownEpoch(r *client.Request, c *proxy.CommittedOffset) int32 {
-	t := r.Cluster.View().Topics[c.Topic]
+	t := r.Cluster.View().Topics.Named(c.Topic)
 	if c.LeaderEpoch > t.BatchEpoch(c.Partition) {
 		return -1
 	}

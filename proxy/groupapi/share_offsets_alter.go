@@ -33,7 +33,7 @@ func beginShareOffsetChange(r *client.Request, op rights.Operations, group strin
 
 // find returns the topic of a partition whose share-partition the client may change.
 func (c shareOffsetChange) find(topic string, partition int32) (*proxy.Topic, *proxy.KafkaError) {
-	t := c.view.Topics[topic]
+	t := c.view.Topics.Named(topic)
 	denied := c.allowed.May(rights.Read, topic).Problem()
 	if denied != nil || !t.Has(partition) {
 		return nil, cmp.Or(denied, proxy.ReadError(client.MissingPartition(c.view, topic), nil))

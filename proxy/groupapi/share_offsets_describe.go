@@ -75,7 +75,7 @@ func describeShareTopics(ctx context.Context, r *client.Request, asked requested
 		}
 		out := describedShareTopic{Topic: t.Topic}
 		denied := may.Problem()
-		if topic := v.Topics[t.Topic]; denied == nil && topic != nil {
+		if topic := v.Topics.Named(t.Topic); denied == nil && topic != nil {
 			out.TopicID = topic.KafkaID
 		}
 		for _, n := range client.Distinct(t.Partitions) {

@@ -97,7 +97,7 @@ func (a *API) createInternal(r *client.Request, missing []kmsg.CreateTopicsReque
 	}
 	var failed []string
 	for _, t := range a.createTopics(ctx, r, slices.Clone(missing)) {
-		if p := proxy.ReadError(t.ErrorCode, t.ErrorMessage); p != nil && r.Cluster.View().Topics[t.Topic] == nil { // else another member was faster
+		if p := proxy.ReadError(t.ErrorCode, t.ErrorMessage); p != nil && r.Cluster.View().Topics.Named(t.Topic) == nil { // else another member was faster
 			failed = append(failed, fmt.Sprintf("%s (%s)", t.Topic, p.Message))
 		}
 	}

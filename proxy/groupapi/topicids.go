@@ -79,13 +79,13 @@ func isUnnamed(t kmsg.OffsetFetchRequestGroupTopic) bool { return t.Topic == "" 
 // that was deleted meanwhile. It reports false if this node cannot tell.
 func identifyListed(r *client.Request, before *proxy.View, topics []kmsg.OffsetFetchRequestGroupTopic) (_ []kmsg.OffsetFetchRequestGroupTopic, certain bool) {
 	v := r.ViewFor(r.Context, func(v *proxy.View) bool {
-		return !slices.ContainsFunc(topics, func(t kmsg.OffsetFetchRequestGroupTopic) bool { return v.Topics[t.Topic] == nil })
+		return !slices.ContainsFunc(topics, func(t kmsg.OffsetFetchRequestGroupTopic) bool { return v.Topics.Named(t.Topic) == nil })
 	})
 
 	listed := topics[:0]
 	for _, t := range topics {
-		now := v.Topics[t.Topic]
-		earlier := before.Topics[t.Topic]
+		now := v.Topics.Named(t.Topic)
+		earlier := before.Topics.Named(t.Topic)
 		switch {
 		case now == nil && v.MayLack(t.Topic), now != nil && earlier != nil && now.ID != earlier.ID:
 			return nil, false

@@ -41,7 +41,7 @@ func TestWhatWaitsForAdoptionIsNotUnknown(t *testing.T) {
 				t.Errorf("%s: %s: %v", what, api, err)
 			}
 		}
-		if f.cluster.View().Topics[name] != nil {
+		if f.cluster.View().Topics.Named(name) != nil {
 			t.Errorf("%s: the topic was created", what)
 		}
 	}
@@ -57,9 +57,9 @@ func TestRunningClientsSeeWhatTheyKnow(t *testing.T) {
 		t.Error("a client was accepted before the opening")
 	}
 	f.cluster.update(func(v *proxy.View) {
-		adopted := *v.Topics["orders"]
+		adopted := *v.Topics.Named("orders")
 		adopted.Epochs, v.Adoption.Transactional = []int32{4}, true
-		v.Topics["orders"] = &adopted
+		v.Topics.Put(&adopted)
 	})
 	close(open)
 	c = f.dial()

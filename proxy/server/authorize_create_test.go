@@ -36,7 +36,7 @@ func TestUnclearAnswerIsNoPermission(t *testing.T) {
 			t.Errorf("the broker says %d: the client is told %d, want NOT_CONTROLLER", unclear, got)
 		}
 	}
-	if f.cluster.View().Topics["unclear"] != nil {
+	if f.cluster.View().Topics.Named("unclear") != nil {
 		t.Error("the topic was created all the same")
 	}
 	code.Store(int32(kerr.TopicAlreadyExists.Code))

@@ -127,7 +127,7 @@ func TestAuthorization(t *testing.T) {
 	if got := do[*kmsg.MetadataResponse](c, 9, metadataOf(true, "bad$#!")).Topics[0].ErrorCode; got != kerr.InvalidTopicException.Code {
 		t.Errorf("a name that no topic can have: code %d, which producers wait for", got)
 	}
-	if f.cluster.View().Topics["other"] != nil {
+	if f.cluster.View().Topics.Named("other") != nil {
 		t.Error("a topic was created for a client that may not")
 	}
 	f.broker.Close()

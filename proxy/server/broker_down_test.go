@@ -30,7 +30,7 @@ func TestAlterConfigsWithoutBroker(t *testing.T) {
 	res.ResourceType, res.ResourceName = kmsg.ConfigResourceTypeTopic, "orders"
 	whole.Resources = append(whole.Resources, res)
 	f.redirected(whole)
-	if config := f.cluster.View().Topics["orders"].Config; len(config) != 0 {
+	if config := f.cluster.View().Topics.Named("orders").Config; len(config) != 0 {
 		t.Errorf("the settings are %v", config)
 	}
 }

@@ -60,12 +60,19 @@ func (f *fixture) lagBehind(whole *proxy.Topic, shown int) {
 	f.cluster.update(func(v *proxy.View) {
 		part := *whole
 		part.Partitions = whole.Partitions[:shown]
-		if v.Topics["orders"], v.Growing = &part, []string{"orders"}; shown == 0 {
-			delete(v.Topics, "orders")
+		v.Topics.Put(&part)
+		v.Growing = []string{"orders"}
+		if shown == 0 {
+			v.Topics.Delete("orders")
 			v.Growing = nil
 		}
 	})
-	f.cluster.behave(func() { f.cluster.elsewhere = func(v *proxy.View) { v.Topics["orders"], v.Growing = whole, nil } })
+	f.cluster.behave(func() {
+		f.cluster.elsewhere = func(v *proxy.View) {
+			v.Topics.Put(whole)
+			v.Growing = nil
+		}
+	})
 }
 
 func codeOfAnswer(c *rawClient, req kmsg.Request) int16 {
@@ -77,7 +84,7 @@ func codeOfAnswer(c *rawClient, req kmsg.Request) int16 {
 func TestNodeCatchesUpBeforeItDenies(t *testing.T) {
 	f := newFixture(t, noAuthorizer)
 	f.createTopic("orders", 2, nil)
-	whole, c := f.cluster.View().Topics["orders"], f.dial()
+	whole, c := f.cluster.View().Topics.Named("orders"), f.dial()
 	for shown := range 2 {
 		for req := range aboutSecondPartition() {
 			f.lagBehind(whole, shown)
@@ -101,7 +108,7 @@ func TestNodeCatchesUpBeforeItDenies(t *testing.T) {
 func TestNodeThatCannotCatchUpDeniesNothing(t *testing.T) {
 	f := newFixture(t, noAuthorizer)
 	f.createTopic("orders", 2, nil)
-	whole, c := f.cluster.View().Topics["orders"], f.dial()
+	whole, c := f.cluster.View().Topics.Named("orders"), f.dial()
 	f.cluster.behave(func() { f.cluster.reads.lag.unreachable = errors.New("no leader") })
 	for _, shown := range []int{1, 0} {
 		f.lagBehind(whole, shown)

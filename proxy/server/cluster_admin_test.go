@@ -27,12 +27,12 @@ func (c *fakeCluster) Quorum() proxy.Quorum {
 func (f *fixture) placed(topic string, leaders ...int32) {
 	f.createTopic(topic, int32(len(leaders)), nil)
 	f.cluster.update(func(v *proxy.View) {
-		t := *v.Topics[topic]
+		t := *v.Topics.Named(topic)
 		t.Partitions = nil
 		for _, leader := range leaders {
 			t.Partitions = append(t.Partitions, proxy.Partition{Leader: leader, Replicas: []int32{1, 2}, ISR: []int32{1}})
 		}
-		v.Topics[topic] = &t
+		v.Topics.Put(&t)
 	})
 }
 

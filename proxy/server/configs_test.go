@@ -59,7 +59,7 @@ func TestIncrementalAlterConfigs(t *testing.T) {
 			{"no value", alterOp("orders", "retention.ms", kmsg.IncrementalAlterConfigOpSet, nil), kerr.InvalidRequest.Code, ""},
 			{"no such operation", alterOp("orders", "cleanup.policy", 7, kmsg.StringPtr("x")), kerr.InvalidRequest.Code, ""},
 		} {
-			before := f.cluster.View().Topics["orders"].Config
+			before := f.cluster.View().Topics.Named("orders").Config
 			dry := alterOf(tc.res)
 			dry.ValidateOnly = true
 			for _, req := range []*kmsg.IncrementalAlterConfigsRequest{dry, alterOf(tc.res)} {
@@ -67,7 +67,7 @@ func TestIncrementalAlterConfigs(t *testing.T) {
 				if len(res) != 1 || res[0].ErrorCode != tc.code || res[0].ResourceName != tc.res.ResourceName {
 					t.Errorf("v%d %s: %+v, want code %d", version, tc.name, res, tc.code)
 				}
-				now := f.cluster.View().Topics["orders"].Config
+				now := f.cluster.View().Topics.Named("orders").Config
 				switch {
 				case req.ValidateOnly || tc.code != 0:
 					if !maps.Equal(before, now) {
@@ -85,7 +85,7 @@ func TestIncrementalAlterConfigs(t *testing.T) {
 			t.Errorf("one topic twice: %+v", res)
 		}
 	}
-	if got := f.cluster.View().Topics["orders"].Config["retention.ms"]; got != "1000" {
+	if got := f.cluster.View().Topics.Named("orders").Config["retention.ms"]; got != "1000" {
 		t.Errorf("retention.ms=%s after a request that names its topic twice", got)
 	}
 }
@@ -106,7 +106,7 @@ func TestAlterConfigs(t *testing.T) {
 		if got := do[*kmsg.AlterConfigsResponse](c, version, req).Resources; len(got) != 1 || got[0].ErrorCode != 0 {
 			t.Fatalf("v%d: %+v", version, got)
 		}
-		if got, want := fmt.Sprint(f.cluster.View().Topics["orders"].Config), fmt.Sprintf("map[retention.ms:%d]", 1000+version); got != want {
+		if got, want := fmt.Sprint(f.cluster.View().Topics.Named("orders").Config), fmt.Sprintf("map[retention.ms:%d]", 1000+version); got != want {
 			t.Errorf("v%d: settings %s, want %s", version, got, want)
 		}
 	}
@@ -188,7 +188,7 @@ func TestDescribeConfigsShowsTheCatalog(t *testing.T) {
 			}
 		}
 	}
-	f.cluster.update(func(v *proxy.View) { delete(v.Topics, "orders") })
+	f.cluster.update(func(v *proxy.View) { v.Topics.Delete("orders") })
 	if got := do[*kmsg.DescribeConfigsResponse](c, 4, req).Resources; len(got) != 1 || got[0].ErrorCode != kerr.UnknownTopicOrPartition.Code || len(got[0].Configs) != 0 {
 		t.Errorf("a topic that only the broker has: %+v", got)
 	}
@@ -201,7 +201,7 @@ func TestTopicOnItsWayToTheBroker(t *testing.T) {
 	made := make(map[string]bool)
 	for i, name := range []string{"described", "altered"} {
 		f.cluster.update(func(v *proxy.View) {
-			v.Topics[name] = &proxy.Topic{ID: uint64(100 + i), Name: name, Partitions: []proxy.Partition{{Leader: 1}}}
+			v.Topics.Put(&proxy.Topic{ID: uint64(100 + i), Name: name, Partitions: []proxy.Partition{{Leader: 1}}})
 		})
 	}
 	f.cluster.here = func(topic *proxy.Topic) {

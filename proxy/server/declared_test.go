@@ -20,7 +20,7 @@ func (c *fakeCluster) ReassignTopic(_ context.Context, topic *proxy.Topic, facto
 		t.Partitions[i].Shown = &proxy.ShownReplicas{Replicas: p.Replicas[:factor], ISR: p.Replicas[:factor]}
 	}
 
-	c.update(func(v *proxy.View) { v.Topics[t.Name] = &t })
+	c.update(func(v *proxy.View) { v.Topics.Put(&t) })
 	return nil
 }
 
@@ -121,7 +121,7 @@ func TestInheritedPolicyIsShownAsTheDefault(t *testing.T) {
 	do[*kmsg.AlterConfigsResponse](f.dial(), 1, &kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic,
 		ResourceName: "same", Configs: []kmsg.AlterConfigsRequestResourceConfig{{Name: kafkaconfig.RetentionMs, Value: new("9")}}}}})
 	wantOwnConfigs(t, f, "same", map[string]string{kafkaconfig.RetentionMs: "9"})
-	if config := f.cluster.View().Topics["same"].Config; config[kafkaconfig.CleanupPolicy] != "compact" {
+	if config := f.cluster.View().Topics.Named("same").Config; config[kafkaconfig.CleanupPolicy] != "compact" {
 		t.Errorf("a client removed a policy that it could not see: %v", config)
 	}
 

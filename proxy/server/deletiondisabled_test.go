@@ -38,7 +38,7 @@ func TestDeleteTopicsIsDisabled(t *testing.T) {
 		if len(got) != 2 || got[0].ErrorCode != c.want.Code || got[1].ErrorCode != c.want.Code {
 			t.Errorf("%+v: %+v", c, got)
 		}
-		if f.cluster.View().Topics["orders"] == nil {
+		if f.cluster.View().Topics.Named("orders") == nil {
 			t.Errorf("%+v: the topic is deleted", c)
 		}
 	}

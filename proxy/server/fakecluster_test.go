@@ -65,7 +65,7 @@ type fakeReads struct {
 }
 
 func newFakeCluster(upstream endpoint) *fakeCluster {
-	v := &proxy.View{ClusterID: "test-cluster", Self: 1, Controller: 1, CatalogReady: true, Topics: map[string]*proxy.Topic{}, Coordinator: 1, Transactions: true}
+	v := &proxy.View{ClusterID: "test-cluster", Self: 1, Controller: 1, CatalogReady: true, Coordinator: 1, Transactions: true}
 	for id := int32(1); id <= 3; id++ {
 		v.Nodes = append(v.Nodes, proxy.Node{ID: id, Rack: fmt.Sprint("r", id), Alive: id == 1,
 			Listeners: map[string]proxy.Endpoint{testListener: {Host: "127.0.0.1", Port: 1}}})
@@ -94,7 +94,6 @@ func (c *fakeCluster) update(change func(*proxy.View)) {
 	defer c.mu.Unlock()
 	v := *c.view
 	v.Nodes = slices.Clone(v.Nodes)
-	v.Topics = maps.Clone(v.Topics)
 	change(&v)
 	c.view = &v
 	close(c.changed)
@@ -111,10 +110,10 @@ func (c *fakeCluster) behave(change func()) {
 // setLeader moves a partition.
 func (c *fakeCluster) setLeader(topic string, partition, leader int32) {
 	c.update(func(v *proxy.View) {
-		t := *v.Topics[topic]
+		t := *v.Topics.Named(topic)
 		t.Partitions = slices.Clone(t.Partitions)
 		t.Partitions[partition].Leader = leader
-		v.Topics[topic] = &t
+		v.Topics.Put(&t)
 	})
 }
 
@@ -155,7 +154,7 @@ func (c *fakeCluster) UpToDate(context.Context) error {
 
 func (c *fakeCluster) CreateTopic(ctx context.Context, spec proxy.TopicSpec) error {
 	c.mu.Lock()
-	create, exists := c.create, c.view.Topics[spec.Name] != nil
+	create, exists := c.create, c.view.Topics.Named(spec.Name) != nil
 	c.mu.Unlock()
 	if create != nil {
 		if err := create(spec); err != nil {
@@ -183,7 +182,7 @@ func (c *fakeCluster) CreateTopic(ctx context.Context, spec proxy.TopicSpec) err
 		for range spec.Partitions {
 			nt.Partitions = append(nt.Partitions, proxy.Partition{Leader: 1, Replicas: []int32{1, 2, 3}, ISR: []int32{1, 2, 3}})
 		}
-		v.Topics[spec.Name] = nt
+		v.Topics.Put(nt)
 		if c.catalog != nil {
 			c.catalog.addTopic(nt)
 		}
@@ -192,7 +191,7 @@ func (c *fakeCluster) CreateTopic(ctx context.Context, spec proxy.TopicSpec) err
 }
 
 func (c *fakeCluster) DeleteTopic(ctx context.Context, topic *proxy.Topic) error {
-	if now := c.View().Topics[topic.Name]; now == nil || now.ID != topic.ID {
+	if now := c.View().Topics.Named(topic.Name); now == nil || now.ID != topic.ID {
 		return proxy.Errorf(kerr.UnknownTopicOrPartition, "no such topic")
 	}
 	req := kmsg.NewPtrDeleteTopicsRequest()
@@ -201,7 +200,7 @@ func (c *fakeCluster) DeleteTopic(ctx context.Context, topic *proxy.Topic) error
 	if _, err := roundTrip[*kmsg.DeleteTopicsResponse](c.upstream, req); err != nil {
 		return err
 	}
-	c.update(func(v *proxy.View) { delete(v.Topics, topic.Name) })
+	c.update(func(v *proxy.View) { v.Topics.Delete(topic.Name) })
 	return nil
 }
 
@@ -215,18 +214,18 @@ func (c *fakeCluster) CreatePartitions(ctx context.Context, name string, total i
 		return err
 	}
 	c.update(func(v *proxy.View) {
-		t := *v.Topics[name]
+		t := *v.Topics.Named(name)
 		t.Partitions = slices.Clone(t.Partitions)
 		for int32(len(t.Partitions)) < total {
 			t.Partitions = append(t.Partitions, proxy.Partition{Leader: 1, Replicas: []int32{1, 2, 3}, ISR: []int32{1, 2, 3}})
 		}
-		v.Topics[name] = &t
+		v.Topics.Put(&t)
 	})
 	return nil
 }
 
 func (c *fakeCluster) AlterTopicConfig(_ context.Context, name string, change func(map[string]string) (map[string]string, error)) error {
-	old := maps.Clone(c.View().Topics[name].Config)
+	old := maps.Clone(c.View().Topics.Named(name).Config)
 	if old == nil {
 		old = map[string]string{}
 	}
@@ -235,9 +234,9 @@ func (c *fakeCluster) AlterTopicConfig(_ context.Context, name string, change fu
 		return err
 	}
 	c.update(func(v *proxy.View) {
-		t := *v.Topics[name]
+		t := *v.Topics.Named(name)
 		t.Config = config
-		v.Topics[name] = &t
+		v.Topics.Put(&t)
 	})
 	return nil
 }
@@ -324,7 +323,7 @@ func (c *fakeCluster) Reserved(p proxy.TopicPartition) proxy.Reserved {
 }
 
 func (c *fakeCluster) BrokerEnd(p proxy.TopicPartition) (int64, bool) {
-	for _, t := range c.View().Topics {
+	for _, t := range c.View().Topics.All() {
 		if t.ID == p.Topic {
 			end, err := listOffset(c.upstream, t.Name, p.Partition, -1)
 			return end, err == nil

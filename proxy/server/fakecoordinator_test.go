@@ -41,8 +41,8 @@ func coordinateAt(tb testing.TB, cluster *fakeCluster) *fakeCatalog {
 	tb.Helper()
 	c := &fakeCatalog{tb: tb, state: fsm.NewGroup(fsm.CatalogGroup), names: make(map[uint64]string)}
 	topics := cluster.View().Topics
-	for id := uint64(1); id <= uint64(len(topics)); id++ {
-		for _, t := range topics {
+	for id := uint64(1); id <= uint64(topics.Len()); id++ {
+		for _, t := range topics.All() {
 			if t.ID == id {
 				c.addTopic(t)
 			}

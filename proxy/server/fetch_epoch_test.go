@@ -37,9 +37,9 @@ func fetchedEpochs(t *testing.T, shown int32) {
 			}
 			f, b := newHandFixture(t)
 			f.cluster.update(func(v *proxy.View) {
-				if adopted := *v.Topics["orders"]; shown > 0 {
+				if adopted := *v.Topics.Named("orders"); shown > 0 {
 					adopted.Epochs = []int32{shown}
-					v.Topics["orders"] = &adopted
+					v.Topics.Put(&adopted)
 				}
 			})
 			c := f.dial()

@@ -152,7 +152,7 @@ func (k *knownGaps) forgetUntrusted(v *proxy.View) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	maps.DeleteFunc(k.ends, func(g gapStart, _ int64) bool {
-		t := v.Topics[g.topic]
+		t := v.Topics.Named(g.topic)
 		n := g.partition.Partition
 		if !t.Has(n) || t.ID != g.partition.Topic {
 			return true

@@ -124,7 +124,7 @@ func (r *request) stillServes(v *proxy.View, p *fetchPart) bool {
 	if !p.followed {
 		return v.StillLeads(p.topic, p.partition)
 	}
-	now := v.Topics[p.name]
+	now := v.Topics.Named(p.name)
 	return now != nil && now.ID == p.topic.ID && r.follows(p)
 }
 

@@ -25,9 +25,9 @@ type gapReader struct {
 func newGapReader(t *testing.T, version int16) *gapReader {
 	f, b := newHandFixture(t, noAuthorizer)
 	f.cluster.update(func(v *proxy.View) {
-		compacted := *v.Topics["orders"]
+		compacted := *v.Topics.Named("orders")
 		compacted.Config = map[string]string{"cleanup.policy": "compact"}
-		v.Topics["orders"] = &compacted
+		v.Topics.Put(&compacted)
 	})
 	return &gapReader{f, b, version, kafkawire.ReadCommitted}
 }
@@ -105,19 +105,19 @@ func TestGapThatSpansTheLastStableOffset(t *testing.T) {
 func TestGapsOfAQuarantinedReplicaAreForgotten(t *testing.T) {
 	r := newGapReader(t, 12)
 	r.expect(0, fillerAt(0, 10))
-	healthy := r.cluster.View().Topics["orders"]
+	healthy := r.cluster.View().Topics.Named("orders")
 	r.srv.slots.gaps.forgetUntrusted(r.cluster.View())
 	r.expect(10, fillerAt(10, 10))
 
 	quarantined := *healthy
 	quarantined.Partitions = []proxy.Partition{{Leader: 2, ISR: []int32{2, 3}}}
-	r.cluster.update(func(v *proxy.View) { v.Topics["orders"] = &quarantined })
+	r.cluster.update(func(v *proxy.View) { v.Topics.Put(&quarantined) })
 	eventually(t, "the node to forget the gap", func() bool {
 		r.srv.slots.gaps.mu.Lock()
 		defer r.srv.slots.gaps.mu.Unlock()
 		return len(r.srv.slots.gaps.ends) == 0
 	})
-	r.cluster.update(func(v *proxy.View) { v.Topics["orders"] = healthy })
+	r.cluster.update(func(v *proxy.View) { v.Topics.Put(healthy) })
 	r.expect(0, batchOf("repaired"), [3]int64{0, 0, 1})
 }
 

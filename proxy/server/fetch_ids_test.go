@@ -34,7 +34,7 @@ var unknownID = [16]byte{9, 9}
 
 func (f *fixture) recreate(name string, partitions int32) {
 	f.t.Helper()
-	if err := f.cluster.DeleteTopic(f.t.Context(), f.cluster.View().Topics[name]); err != nil {
+	if err := f.cluster.DeleteTopic(f.t.Context(), f.cluster.View().Topics.Named(name)); err != nil {
 		f.t.Fatal(err)
 	}
 	f.createTopic(name, partitions, nil)
@@ -298,9 +298,9 @@ func TestOffsetsByID(t *testing.T) {
 	}
 
 	f.cluster.update(func(v *proxy.View) {
-		again := *v.Topics["orders"]
+		again := *v.Topics.Named("orders")
 		again.KafkaID[15]++
-		v.Topics["orders"] = &again
+		v.Topics.Put(&again)
 	})
 	if stale, fresh := commitByID(c, old, 100), commitByID(c, f.idOf("orders"), 2); stale != kerr.UnknownTopicID.Code || fresh != 0 {
 		t.Errorf("a commit gets the code %d for the old id, and %d for the new one", stale, fresh)

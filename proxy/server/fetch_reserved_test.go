@@ -28,7 +28,7 @@ func withReservedOffsets(t *testing.T) *fixture {
 }
 
 func (f *fixture) reserve(offsets proxy.Reserved) {
-	partition := f.cluster.View().Topics["orders"].At(0)
+	partition := f.cluster.View().Topics.Named("orders").At(0)
 	f.cluster.mu.Lock()
 	defer f.cluster.mu.Unlock()
 	f.cluster.reads.reserved = map[proxy.TopicPartition]proxy.Reserved{partition: offsets}

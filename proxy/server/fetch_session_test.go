@@ -108,7 +108,7 @@ func TestSessionTellsWhatTheNodeDecides(t *testing.T) {
 		f.cluster.setLeader("orders", 1, 1)
 		c.poll("led again", news{1: 0})
 
-		first := f.cluster.View().Topics["orders"].At(0)
+		first := f.cluster.View().Topics.Named("orders").At(0)
 		f.cluster.behave(func() { f.cluster.reads.starts = map[proxy.TopicPartition]int64{first: 1} })
 		if p := fetched(c.poll("a log start", news{0: 0}))[partitionKey{"orders", 0}]; p.LogStartOffset != 1 {
 			t.Errorf("log start %d", p.LogStartOffset)

@@ -16,7 +16,7 @@ func tailFixture(t *testing.T, configure func(*Config)) (*fixture, proxy.TopicPa
 	f := newFixture(t, configure)
 	f.createTopic("orders", 1, nil)
 	f.fill("orders", 0, "a")
-	p := f.cluster.View().Topics["orders"].At(0)
+	p := f.cluster.View().Topics.Named("orders").At(0)
 	f.cluster.setTail(p, []kafkawire.Batch{batchOf("a", "b")})
 	return f, p
 }

@@ -27,7 +27,7 @@ func newRacks(t *testing.T, configure func(*Config)) *fixture {
 	f.fill("orders", 0, "a", "b", "c")
 	f.fill("other", 0, "a")
 	f.cluster.update(func(v *proxy.View) { v.Nodes[1].Alive = true })
-	orders := f.cluster.View().Topics["orders"].ID
+	orders := f.cluster.View().Topics.Named("orders").ID
 	f.cluster.behave(func() {
 		f.cluster.reads.nearest = func(rack string, partitions []proxy.TopicPartition) []int32 {
 			out := make([]int32, len(partitions))
@@ -75,7 +75,7 @@ func TestPreferredReadReplica(t *testing.T) {
 
 func TestJavaIsSentOnlyToAShownReplica(t *testing.T) {
 	f := newRacks(t, nil)
-	if err := f.cluster.ReassignTopic(t.Context(), f.cluster.View().Topics["orders"], 1); err != nil {
+	if err := f.cluster.ReassignTopic(t.Context(), f.cluster.View().Topics.Named("orders"), 1); err != nil {
 		t.Fatal(err)
 	}
 
@@ -162,7 +162,7 @@ func TestLeaderServesReturningClients(t *testing.T) {
 func (f *fixture) followed() proxy.TopicPartition {
 	f.t.Helper()
 	f.cluster.setLeader("orders", 0, 2)
-	p := proxy.TopicPartition{Topic: f.cluster.View().Topics["orders"].ID, Partition: 0}
+	p := proxy.TopicPartition{Topic: f.cluster.View().Topics.Named("orders").ID, Partition: 0}
 	f.cluster.behave(func() { f.cluster.reads.follows = map[proxy.TopicPartition]bool{p: true} })
 	return p
 }

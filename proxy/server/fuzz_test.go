@@ -114,7 +114,7 @@ func newFuzzFixture(f *testing.F) *fuzzFixture {
 	go broker.serve()
 	fx := &fuzzFixture{fixture: &fixture{log: &logBuffer{}, cluster: newFakeCluster(endpoint{tcp{}, ln.Addr().String()})}, broker: broker, producer: &fuzzProducer{}}
 	fx.cluster.update(func(v *proxy.View) {
-		v.Topics["orders"] = &proxy.Topic{ID: 1, Name: "orders", Partitions: []proxy.Partition{{Leader: 1, Replicas: []int32{1, 2, 3}}}}
+		v.Topics.Put(&proxy.Topic{ID: 1, Name: "orders", Partitions: []proxy.Partition{{Leader: 1, Replicas: []int32{1, 2, 3}}}})
 	})
 	cfg := testConfig(ln.Addr().String())
 	cfg.Topics.AutoCreate = true

@@ -126,9 +126,9 @@ func TestCommittedEpochsComeBack(t *testing.T) {
 		{8, -1, 1, 0, 0}, {8, -1, 1, 1, 1},
 	} {
 		f.cluster.update(func(v *proxy.View) {
-			orders := *v.Topics["orders"]
+			orders := *v.Topics.Named("orders")
 			orders.Epochs, orders.EpochOffset = []int32{tc.adopted}, tc.offset
-			v.Topics["orders"] = &orders
+			v.Topics.Put(&orders)
 		})
 		commit.Topics[0].Partitions[0].LeaderEpoch = tc.committed
 		do[*kmsg.OffsetCommitResponse](c, tc.commitVersion, commit)

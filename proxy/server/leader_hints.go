@@ -43,7 +43,7 @@ func (r *request) replyWithHints(allowed rights.Topics, needs rights.Operations,
 
 // of returns the leader of a partition with an error, or -1 and -1 if the client gets no hint. id is the one in the request, if any.
 func (h *leaderHints) of(name string, id [16]byte, partition int32, code int16) (leader, epoch int32) {
-	t := h.view.Topics[name]
+	t := h.view.Topics.Named(name)
 	if code != kerr.NotLeaderForPartition.Code || !t.Has(partition) || id != proxy.NoTopicID && id != t.KafkaID {
 		return -1, -1
 	}

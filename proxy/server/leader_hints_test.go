@@ -14,9 +14,10 @@ import (
 // moveToNode2 lets node 2 lead partition 0 of the adopted topic orders in epoch 9, and then applies a change.
 func (f *fixture) moveToNode2(change func(*proxy.View, *proxy.Partition)) {
 	f.cluster.update(func(v *proxy.View) {
-		orders := *v.Topics["orders"]
+		orders := *v.Topics.Named("orders")
 		orders.Epochs, orders.Partitions = []int32{4}, []proxy.Partition{{Leader: 2, EpochRise: 5}}
-		v.Topics["orders"], v.Contact = &orders, proxy.InTouch
+		v.Topics.Put(&orders)
+		v.Contact = proxy.InTouch
 		v.Nodes[1].Alive = true
 		v.Nodes[1].Listeners = map[string]proxy.Endpoint{testListener: {Host: "two", Port: 2}, "OTHER": {Host: "inside", Port: 3}}
 		change(v, &orders.Partitions[0])

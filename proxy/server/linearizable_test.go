@@ -18,7 +18,7 @@ func TestLinearizableReads(t *testing.T) {
 	f.fill("led", 0, "a")
 	f.fill("lost", 0, "a")
 	ids := map[string]uint64{}
-	for name, topic := range f.cluster.View().Topics {
+	for name, topic := range f.cluster.View().Topics.All() {
 		ids[name] = topic.ID
 	}
 	f.cluster.mu.Lock()

@@ -101,7 +101,7 @@ func trimmedLogs(r *client.Request, req *kmsg.ListOffsetsRequest) map[partitionK
 	v := r.Cluster.View()
 	kept := make(map[partitionKey]trimmedLog)
 	for _, t := range req.Topics {
-		topic := v.Topics[t.Topic]
+		topic := v.Topics.Named(t.Topic)
 		for _, p := range t.Partitions {
 			stable := p.Timestamp == latestTimestamp && req.IsolationLevel == kafkawire.ReadCommitted
 			earliest := p.Timestamp == earliestTimestamp || p.Timestamp == earliestLocalTimestamp

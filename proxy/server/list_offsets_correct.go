@@ -27,7 +27,7 @@ func (s *Server) correctSearches(r *client.Request, req *kmsg.ListOffsetsRequest
 	v := r.Cluster.View()
 	committed := req.IsolationLevel == kafkawire.ReadCommitted
 	for _, t := range got.Topics {
-		topic := v.Topics[t.Topic]
+		topic := v.Topics.Named(t.Topic)
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
 			ms, searched := times[partitionKey{t.Topic, p.Partition}]

@@ -13,7 +13,7 @@ func hideUnfinishedGaps(r *client.Request, req *kmsg.ListOffsetsRequest, got *km
 	v := r.Cluster.View()
 	gaps := make(map[partitionKey]proxy.Reserved)
 	for _, t := range req.Topics {
-		topic := v.Topics[t.Topic]
+		topic := v.Topics.Named(t.Topic)
 		for _, p := range t.Partitions {
 			if p.Timestamp != latestTimestamp || !topic.Has(p.Partition) {
 				continue
@@ -29,7 +29,7 @@ func hideUnfinishedGaps(r *client.Request, req *kmsg.ListOffsetsRequest, got *km
 			p := &t.Partitions[i]
 			gap := gaps[partitionKey{t.Topic, p.Partition}]
 			if start := gap.End - gap.GapLength; p.Offset > start && p.Offset <= gap.End {
-				p.Offset = max(start, r.Cluster.LogStart(v.Topics[t.Topic].At(p.Partition)))
+				p.Offset = max(start, r.Cluster.LogStart(v.Topics.Named(t.Topic).At(p.Partition)))
 			}
 		}
 	}

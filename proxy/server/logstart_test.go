@@ -21,7 +21,7 @@ func TestCommittedLogStartCounts(t *testing.T) {
 	f.fill("orders", 0, "c")
 	f.fill("orders", 0, strings.Repeat("large enough to be streamed", 20_000))
 	f.fill("orders", 1, "other")
-	orders := f.cluster.View().Topics["orders"]
+	orders := f.cluster.View().Topics.Named("orders")
 	f.cluster.behave(func() { f.cluster.reads.starts = map[proxy.TopicPartition]int64{orders.At(0): 2} })
 	c := f.dial()
 	first, other := partitionKey{"orders", 0}, fetchPart{name: "orders", partition: 1}
@@ -71,7 +71,7 @@ func TestSearchByTimeAfterDeletion(t *testing.T) {
 		return &kmsg.ListOffsetsResponse{Version: req.GetVersion(), Topics: []kmsg.ListOffsetsResponseTopic{{Topic: "orders",
 			Partitions: []kmsg.ListOffsetsResponseTopicPartition{{ErrorCode: now.Load().refusal, Offset: now.Load().brokers}}}}}
 	})
-	orders, c := f.cluster.View().Topics["orders"], f.dial()
+	orders, c := f.cluster.View().Topics.Named("orders"), f.dial()
 	at12, none, denied := Found{Offset: 12, TimestampMs: 600}, Found{Offset: -1, TimestampMs: -1}, kerr.TopicAuthorizationFailed.Code
 	for name, tc := range map[string]struct {
 		state

@@ -156,7 +156,7 @@ func newStubNode(t testing.TB, r route, limits Limits) *stubNode {
 func (n *stubNode) fill() {
 	led := proxy.Partition{Leader: 1, Replicas: []int32{1}, ISR: []int32{1}}
 	n.cluster.update(func(v *proxy.View) {
-		v.Topics[secretTopic] = &proxy.Topic{ID: 1, KafkaID: firstTopicID, Name: secretTopic, Partitions: []proxy.Partition{led, led}}
+		v.Topics.Put(&proxy.Topic{ID: 1, KafkaID: firstTopicID, Name: secretTopic, Partitions: []proxy.Partition{led, led}})
 	})
 	n.transactions.ids = map[string]proxy.TransactionState{secretID: {ID: secretID, State: "Ongoing", Partitions: []proxy.TopicPartition{{Topic: 1}}}}
 	n.catalog = coordinateAt(n.t, n.cluster.fakeCluster)

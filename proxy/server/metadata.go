@@ -182,7 +182,7 @@ func (r *request) autoCreate(names []string) map[string]error {
 func missingTopics(v *proxy.View, names []string, allowed rights.Topics) []string {
 	var missing []string
 	for _, name := range names {
-		if v.Topics[name] != nil || v.Awaits(name) {
+		if v.Topics.Named(name) != nil || v.Awaits(name) {
 			continue
 		}
 		if !allowed.May(rights.Describe, name).Yes() {
@@ -273,10 +273,6 @@ func askedTopics(v *proxy.View, version int16, req *kmsg.MetadataRequest) (a top
 	}
 	// If a request has an id, its names do not count (KafkaApis.handleTopicMetadataRequest).
 	a.byID = slices.ContainsFunc(req.Topics, func(t kmsg.MetadataRequestTopic) bool { return t.TopicID != proxy.NoTopicID })
-	var ids map[[16]byte]*proxy.Topic
-	if a.byID {
-		ids = v.TopicsByID()
-	}
 	type asked struct {
 		name string
 		id   [16]byte
@@ -291,7 +287,7 @@ func askedTopics(v *proxy.View, version int16, req *kmsg.MetadataRequest) (a top
 			continue
 		}
 		seen[key] = true
-		switch topic := ids[t.TopicID]; {
+		switch topic := v.ShownByID(t.TopicID); {
 		case !a.byID:
 			a.names = append(a.names, key.name)
 		case topic != nil:

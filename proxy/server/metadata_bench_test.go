@@ -13,7 +13,7 @@ import (
 // BenchmarkMetadataAll makes the response to who asks for a thousand topics of ten
 // partitions.
 func BenchmarkMetadataAll(b *testing.B) {
-	v := &proxy.View{Topics: map[string]*proxy.Topic{}, Nodes: []proxy.Node{{ID: 1, Alive: true}, {ID: 2, Alive: true}, {ID: 3, Alive: true}}}
+	v := &proxy.View{Nodes: []proxy.Node{{ID: 1, Alive: true}, {ID: 2, Alive: true}, {ID: 3, Alive: true}}}
 	nodes := map[int32]proxy.Endpoint{1: {}, 2: {}, 3: {}}
 	ids := []int32{1, 2, 3}
 	var names []string
@@ -22,7 +22,8 @@ func BenchmarkMetadataAll(b *testing.B) {
 		for p := range t.Partitions {
 			t.Partitions[p] = proxy.Partition{Leader: int32(p%3 + 1), Replicas: ids, ISR: ids}
 		}
-		v.Topics[t.Name], names = t, append(names, t.Name)
+		v.Topics.Put(t)
+		names = append(names, t.Name)
 	}
 	b.ReportAllocs()
 	for b.Loop() {

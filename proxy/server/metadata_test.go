@@ -59,7 +59,7 @@ func TestMetadataShowsTheView(t *testing.T) {
 		if version >= 2 && (resp.ClusterID == nil || *resp.ClusterID != "test-cluster") {
 			t.Errorf("v%d: cluster id %v", version, resp.ClusterID)
 		}
-		if id := resp.Topics[0].TopicID; version >= 10 && id != f.cluster.View().Topics["orders"].KafkaID {
+		if id := resp.Topics[0].TopicID; version >= 10 && id != f.cluster.View().Topics.Named("orders").KafkaID {
 			t.Errorf("v%d: topic id %x", version, id)
 		}
 		if cluster := resp.AuthorizedOperations; version >= 8 && (resp.Topics[0].AuthorizedOperations != 3576 || version <= 10 && cluster != 8096) {
@@ -119,7 +119,7 @@ func TestMetadataWhichTopics(t *testing.T) {
 			t.Errorf("%s: %q, want %q", tc.name, s, tc.want)
 		}
 	}
-	if len(f.cluster.View().Topics) != 2 {
+	if f.cluster.View().Topics.Len() != 2 {
 		t.Error("a topic was created")
 	}
 	f.cluster.update(func(v *proxy.View) { v.CatalogReady = false })

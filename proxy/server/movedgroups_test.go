@@ -22,9 +22,9 @@ func TestFirstCommitAfterTheMove(t *testing.T) {
 		want   *kerr.Error
 	}{{nil, kerr.GroupIDNotFound}, {[]int32{0}, kerr.UnknownMemberID}} {
 		f.cluster.update(func(v *proxy.View) {
-			orders := *v.Topics["orders"]
+			orders := *v.Topics.Named("orders")
 			orders.Epochs = tc.epochs
-			v.Topics["orders"] = &orders
+			v.Topics.Put(&orders)
 		})
 		if got := do[*kmsg.OffsetCommitResponse](c, 9, commit).Topics[0].Partitions[0].ErrorCode; got != tc.want.Code {
 			t.Errorf("adopted epochs %v: %v, want %v", tc.epochs, kerr.ErrorForCode(got), tc.want)

@@ -20,11 +20,11 @@ func creatingFixture(t *testing.T, on network, configure func(*Config)) (f *fixt
 	set := func(leader, next int32) {
 		f.cluster.behave(func() { f.cluster.reads.lag.aboutToLead = func(proxy.TopicPartition) bool { return next != 0 } })
 		f.cluster.update(func(v *proxy.View) {
-			topic := *v.Topics["orders"]
+			topic := *v.Topics.Named("orders")
 			topic.Partitions = slices.Clone(topic.Partitions)
 			topic.Partitions[1].Leader = leader
 			topic.Partitions[1].NextLeader = next
-			v.Topics["orders"] = &topic
+			v.Topics.Put(&topic)
 		})
 	}
 	set(-1, 1)

@@ -48,7 +48,7 @@ func (s *Server) offsetForLeaderEpoch(r *client.Request, req *kmsg.OffsetForLead
 	}
 
 	for i, t := range req.Topics {
-		topic := v.Topics[t.Topic]
+		topic := v.Topics.Named(t.Topic)
 		for j, asked := range t.Partitions {
 			p := &resp.Topics[i].Partitions[j]
 			if p.ErrorCode != 0 {

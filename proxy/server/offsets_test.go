@@ -89,7 +89,7 @@ func TestEndOfAnEpochThatNoBatchHas(t *testing.T) {
 	f := newFixture(t, nil)
 	f.createTopic("orders", 1, nil)
 	f.fill("orders", 0, "a", "b")
-	first := f.cluster.View().Topics["orders"].At(0)
+	first := f.cluster.View().Topics.Named("orders").At(0)
 	f.cluster.behave(func() { f.cluster.reads.starts = map[proxy.TopicPartition]int64{first: 1} })
 	for _, tc := range []struct {
 		name, software   string
@@ -104,9 +104,9 @@ func TestEndOfAnEpochThatNoBatchHas(t *testing.T) {
 		{"a client that waits for the epoch of Metadata", "kafka-python", false, 7, 10, 2},
 	} {
 		f.cluster.update(func(v *proxy.View) {
-			orders := *v.Topics["orders"]
+			orders := *v.Topics.Named("orders")
 			orders.EpochOffset, orders.Imported, orders.Partitions = 7, tc.imported, []proxy.Partition{{Leader: 1, EpochRise: 3}}
-			v.Topics["orders"] = &orders
+			v.Topics.Put(&orders)
 		})
 		req := &kmsg.OffsetForLeaderEpochRequest{ReplicaID: -1, Topics: []kmsg.OffsetForLeaderEpochRequestTopic{
 			{Topic: "orders", Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{{CurrentLeaderEpoch: 10, LeaderEpoch: tc.asked}}}}}
@@ -140,12 +140,12 @@ func TestEndOfAnEpochNeedsALeaseOrAMajority(t *testing.T) {
 		f := newFixture(t, func(c *Config) { c.LinearizableReads = tc.linearizable })
 		f.createTopic("orders", 1, nil)
 		f.cluster.update(func(v *proxy.View) {
-			orders := *v.Topics["orders"]
+			orders := *v.Topics.Named("orders")
 			orders.Epochs = []int32{7}
 			if !tc.constant {
 				orders.Partitions = []proxy.Partition{{Leader: 1, EpochRise: 3}}
 			}
-			v.Topics["orders"] = &orders
+			v.Topics.Put(&orders)
 		})
 		for _, deposed := range []bool{false, true} {
 			f.cluster.behave(func() {

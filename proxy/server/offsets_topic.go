@@ -2,7 +2,6 @@ package server
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"time"
 
@@ -24,7 +23,7 @@ const maxOffsetsWait = 5 * time.Second
 
 // allTopics returns all topic names, sorted. As in Kafka, __consumer_offsets is listed once a group exists.
 func (r *request) allTopics(v *proxy.View) []string {
-	names := slices.Collect(maps.Keys(v.Topics))
+	names := v.Topics.Names()
 	if r.Cluster.HasGroups() {
 		names = append(names, proxy.OffsetsTopic)
 	}

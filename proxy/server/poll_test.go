@@ -49,9 +49,9 @@ func TestPollSeesAViewThatChangedBeforeIt(t *testing.T) {
 	f.createTopic("orders", 1, nil)
 	f.cluster.behave(func() {
 		lost := *f.cluster.view
-		topic := *lost.Topics["orders"]
+		topic := *lost.Topics.Named("orders")
 		topic.Partitions = []proxy.Partition{{Leader: 2}}
-		lost.Topics = map[string]*proxy.Topic{"orders": &topic}
+		lost.Topics = proxy.TopicsOf(&topic)
 		f.cluster.next = &lost
 	})
 	got := fetched(do[*kmsg.FetchResponse](f.dial(), 12, fetchOf(longPoll, fetchPart{name: "orders"})))
@@ -71,9 +71,9 @@ func TestAnswerInDoubtIsNotPassedOn(t *testing.T) {
 	f.waitUpstream(1)
 	f.cluster.behave(func() {
 		doubtful := *f.cluster.view
-		topic := *doubtful.Topics["orders"]
+		topic := *doubtful.Topics.Named("orders")
 		topic.Partitions = []proxy.Partition{{Leader: -1}}
-		doubtful.Topics = map[string]*proxy.Topic{"orders": &topic}
+		doubtful.Topics = proxy.TopicsOf(&topic)
 		f.cluster.view = &doubtful
 	})
 	if res := f.producer.append(appendCall{topic: "orders", batch: batchOf("a")}); res.Code != 0 { // ends the poll
@@ -111,9 +111,9 @@ func TestPollEndsWhenTheTopicIsAnother(t *testing.T) {
 	corr := c.send(req)
 	f.waitUpstream(1)
 	f.cluster.update(func(v *proxy.View) {
-		again := *v.Topics["orders"]
+		again := *v.Topics.Named("orders")
 		again.ID += 100
-		v.Topics["orders"] = &again
+		v.Topics.Put(&again)
 	})
 	got := fetched(receive[*kmsg.FetchResponse](c, corr, req))
 	if code := got[partitionKey{"orders", 0}].ErrorCode; code != kerr.NotLeaderForPartition.Code {

@@ -40,9 +40,9 @@ func TestMinInSyncReplicas(t *testing.T) {
 		{"plain", []int32{1}, -1, 0},
 	} {
 		f.cluster.update(func(v *proxy.View) {
-			topic := *v.Topics[tc.topic]
+			topic := *v.Topics.Named(tc.topic)
 			topic.Partitions = []proxy.Partition{{Leader: 1, Replicas: []int32{1, 2, 3}, ISR: tc.inSync}}
-			v.Topics[tc.topic] = &topic
+			v.Topics.Put(&topic)
 		})
 		before := f.producer.appended()
 		req := produceTo(tc.topic, 0, batchOf("a"))
@@ -74,9 +74,9 @@ func TestMinInSyncReplicasWithAWitness(t *testing.T) {
 		name := string(rune('a' + i))
 		f.createTopic(name, 1, map[string]string{"min.insync.replicas": tc.least})
 		f.cluster.update(func(v *proxy.View) {
-			topic := *v.Topics[name]
+			topic := *v.Topics.Named(name)
 			topic.Partitions = []proxy.Partition{{Leader: 1, Replicas: []int32{1, 2}, ISR: tc.inSync, WitnessIsReplica: true, WitnessInSync: tc.witness}}
-			v.Topics[name] = &topic
+			v.Topics.Put(&topic)
 		})
 		req := produceTo(name, 0, batchOf("a"))
 		req.Acks = -1
@@ -140,9 +140,9 @@ func TestTimestampTypeAfterASwitch(t *testing.T) {
 	}
 	write()
 	f.cluster.update(func(v *proxy.View) {
-		topic := *v.Topics["switched"]
+		topic := *v.Topics.Named("switched")
 		topic.Config = map[string]string{"message.timestamp.type": "LogAppendTime"}
-		v.Topics["switched"] = &topic
+		v.Topics.Put(&topic)
 	})
 	write()
 	records := fetched(do[*kmsg.FetchResponse](c, 11, fetchOf(0, fetchPart{name: "switched"})))[partitionKey{"switched", 0}].RecordBatches

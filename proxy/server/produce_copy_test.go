@@ -13,9 +13,9 @@ func TestOnlyThePartitionThatAwaitsACopyIsRefused(t *testing.T) {
 	f := newFixture(t, nil)
 	f.createTopic("restored", 2, nil)
 	f.cluster.update(func(v *proxy.View) {
-		topic := *v.Topics["restored"]
+		topic := *v.Topics.Named("restored")
 		topic.Partitions = []proxy.Partition{{Leader: 1, AwaitsCopy: true}, {Leader: 1}}
-		v.Topics["restored"] = &topic
+		v.Topics.Put(&topic)
 	})
 
 	c := f.dial()

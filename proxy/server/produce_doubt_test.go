@@ -2,7 +2,6 @@ package server
 
 import (
 	"errors"
-	"maps"
 	"slices"
 	"testing"
 
@@ -16,14 +15,13 @@ type doubtingCluster struct{ *fakeCluster }
 
 func (c doubtingCluster) View() *proxy.View {
 	v := *c.fakeCluster.View()
-	v.Topics = maps.Clone(v.Topics)
-	for name, topic := range v.Topics {
+	for _, topic := range v.Topics.All() {
 		doubtful := *topic
 		doubtful.Partitions = slices.Clone(topic.Partitions)
 		for i := range doubtful.Partitions {
 			doubtful.Partitions[i].Leader = -1
 		}
-		v.Topics[name] = &doubtful
+		v.Topics.Put(&doubtful)
 	}
 	return &v
 }

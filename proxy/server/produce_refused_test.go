@@ -58,7 +58,7 @@ func TestRefusalsForGoodAreNoted(t *testing.T) {
 	} {
 		var want []proxy.RefusedBatch
 		if c.count > 0 {
-			want = append(want, proxy.RefusedBatch{Partition: f.cluster.View().Topics["small"].At(0), Producer: 7, Count: c.count})
+			want = append(want, proxy.RefusedBatch{Partition: f.cluster.View().Topics.Named("small").At(0), Producer: 7, Count: c.count})
 		}
 		code := do[*kmsg.ProduceResponse](c.client, 9, produceTo("small", 0, c.batch)).Topics[0].Partitions[0].ErrorCode
 		if got := f.producer.takeRefused(); code != c.code.Code || !slices.Equal(got, want) {

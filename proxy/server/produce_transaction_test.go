@@ -34,7 +34,7 @@ func TestEachBatchGoesItsWay(t *testing.T) {
 
 func TestProduceAddsItsPartitionsFromVersion12(t *testing.T) {
 	f := transactionFixture(t, noAuthorizer)
-	orders := f.cluster.View().Topics["orders"]
+	orders := f.cluster.View().Topics.Named("orders")
 	for version, want := range map[int16][]proxy.TopicPartition{11: nil, 12: {orders.At(0), orders.At(1)}} {
 		do[*kmsg.ProduceResponse](f.dial(), version, produceIn("tx", "orders", 0, 1, 99))
 		if calls := f.transactions.take(); len(calls) != 2 || !slices.Equal(calls[0].adds, want) {

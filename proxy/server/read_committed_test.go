@@ -25,7 +25,7 @@ func readCommitted(req *kmsg.FetchRequest) *kmsg.FetchRequest {
 
 // openAt gives partition 0 of orders an open transaction in the state machine.
 func (f *fixture) openAt(offset int64) {
-	p := f.cluster.View().Topics["orders"].At(0)
+	p := f.cluster.View().Topics.Named("orders").At(0)
 	f.transactions.behave(func() { f.transactions.stable = map[proxy.TopicPartition]int64{p: offset} })
 }
 

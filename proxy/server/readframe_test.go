@@ -202,7 +202,7 @@ func largeAnswerToASlowReader(t *testing.T, on network) {
 	f.cluster.update(func(v *proxy.View) {
 		for i := range topics {
 			name := fmt.Sprintf("%05d-%s", i, strings.Repeat("n", 243))
-			v.Topics[name] = &proxy.Topic{ID: uint64(i), Name: name, Partitions: []proxy.Partition{{Leader: 1, Replicas: []int32{1, 2, 3}, ISR: []int32{1}}}}
+			v.Topics.Put(&proxy.Topic{ID: uint64(i), Name: name, Partitions: []proxy.Partition{{Leader: 1, Replicas: []int32{1, 2, 3}, ISR: []int32{1}}}})
 		}
 	})
 	timeout := f.srv.cfg.Limits.WriteTimeout

@@ -36,7 +36,7 @@ func TestConfigsThatKafka4HasDropped(t *testing.T) {
 		{setOp("orders", difference, "8"), 0, 8, 7},
 	} {
 		code := do[*kmsg.IncrementalAlterConfigsResponse](c, 1, alterOf(step.res)).Resources[0].ErrorCode
-		got := readRules(settings, f.cluster.View().Topics["orders"]).limits
+		got := readRules(settings, f.cluster.View().Topics.Named("orders")).limits
 		if code != step.code || got.TimestampAfterMaxMs != step.after || got.TimestampBeforeMaxMs != step.before {
 			t.Errorf("%+v: code %d and %+v", step, code, got)
 		}

@@ -248,7 +248,7 @@ func TestMetadataWhileTheBrokerIsSilent(t *testing.T) {
 	all.SetVersion(9)
 	c.send(all)
 	c.closed()
-	if f.cluster.View().Topics["ghost"] != nil {
+	if f.cluster.View().Topics.Named("ghost") != nil {
 		t.Error("a topic was created without asking")
 	}
 }
@@ -258,10 +258,10 @@ func TestAutoCreateNeedsDescribe(t *testing.T) {
 	f := newFixture(t, nil)
 	f.judge(map[string]int32{"blind": 1 << 5, "sighted": 1<<5 | rights.Describe})
 	got := do[*kmsg.MetadataResponse](f.dial(), 9, metadataOf(true, "blind", "sighted")).Topics
-	if got[0].ErrorCode != kerr.TopicAuthorizationFailed.Code || f.cluster.View().Topics["blind"] != nil {
+	if got[0].ErrorCode != kerr.TopicAuthorizationFailed.Code || f.cluster.View().Topics.Named("blind") != nil {
 		t.Errorf("without DESCRIBE: %+v", got[0])
 	}
-	if got[1].ErrorCode != 0 || f.cluster.View().Topics["sighted"] == nil {
+	if got[1].ErrorCode != 0 || f.cluster.View().Topics.Named("sighted") == nil {
 		t.Errorf("with it: %+v", got[1])
 	}
 }

@@ -307,7 +307,7 @@ func (s *Server) autoCreate(ctx context.Context, name string) error {
 		s.notices.warn("", "auto-create", "auto-creating a topic failed", "topic", name, "error", err)
 		return err
 	}
-	if made := s.cluster.View().Topics[name]; made != nil { // it may have been adopted from a broker, empty
+	if made := s.cluster.View().Topics.Named(name); made != nil { // it may have been adopted from a broker, empty
 		spec.Partitions = int32(len(made.Partitions))
 	}
 	s.cfg.Logger.Info("auto-created topic", "topic", name, "partitions", spec.Partitions)

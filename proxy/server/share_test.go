@@ -180,9 +180,9 @@ func TestProduceByTopicID(t *testing.T) {
 	}
 	answers(map[[16]byte]int16{firstTopicID: 0, {9}: kerr.UnknownTopicID.Code})
 	f.cluster.update(func(v *proxy.View) { // it is another topic now, and a third may be adopted
-		again := *v.Topics["jobs"]
+		again := *v.Topics.Named("jobs")
 		again.KafkaID = [16]byte{9}
-		v.Topics, v.Adoption.Unlisted = map[string]*proxy.Topic{"jobs": &again}, true
+		v.Topics, v.Adoption.Unlisted = proxy.TopicsOf(&again), true
 	})
 	answers(map[[16]byte]int16{firstTopicID: kerr.NotLeaderForPartition.Code, {9}: 0})
 }

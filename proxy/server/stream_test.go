@@ -387,7 +387,7 @@ func benchFetch(b *testing.B) net.Conn {
 	}
 	cluster.setEndpoint(srv.Addrs()[0].String())
 	cluster.update(func(v *proxy.View) {
-		v.Topics["orders"] = &proxy.Topic{ID: 1, Name: "orders", Partitions: []proxy.Partition{{Leader: 1}, {Leader: 1}}}
+		v.Topics.Put(&proxy.Topic{ID: 1, Name: "orders", Partitions: []proxy.Partition{{Leader: 1}, {Leader: 1}}})
 	})
 	go func() { _ = srv.Serve() }()
 	b.Cleanup(func() { srv.Close() })

@@ -31,7 +31,7 @@ func TestStreamsMemberWaitsForAdoptionAndGetsItsTopics(t *testing.T) {
 	}
 	f.cluster.update(func(v *proxy.View) { v.Adoption.Waiting = nil })
 	resp := do[*kmsg.StreamsGroupHeartbeatResponse](c, 0, join)
-	log := f.cluster.View().Topics["log"]
+	log := f.cluster.View().Topics.Named("log")
 	if len(resp.Status) != 2 || !strings.Contains(resp.Status[1].StatusDetail, "Creation failed: foreign (adopt it), wrong (") || log == nil || len(log.Partitions) != 3 {
 		t.Errorf("%+v, and the changelog is %+v", resp, log)
 	}

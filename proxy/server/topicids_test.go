@@ -17,7 +17,7 @@ func TestMetadataByID(t *testing.T) {
 	f := newFixture(t, nil)
 	f.createTopic("orders", 1, nil)
 	f.createTopic("other", 1, nil)
-	id := f.cluster.View().Topics["orders"].KafkaID
+	id := f.cluster.View().Topics.Named("orders").KafkaID
 	unknown := [16]byte{9, 9, 9}
 	c := f.dial()
 	ask := func(version int16, ids ...[16]byte) *kmsg.MetadataResponse {
@@ -55,9 +55,9 @@ func TestMetadataByID(t *testing.T) {
 	// Before the cluster has ids no topic is known by none.
 	f.cluster.update(func(v *proxy.View) {
 		v.CatalogReady = true
-		old := *v.Topics["orders"]
+		old := *v.Topics.Named("orders")
 		old.KafkaID = proxy.NoTopicID
-		v.Topics["orders"] = &old
+		v.Topics.Put(&old)
 	})
 	if got := ask(12, id).Topics[0].ErrorCode; got != kerr.UnknownTopicID.Code {
 		t.Errorf("an id of before: code %d", got)
@@ -93,13 +93,13 @@ func TestDeleteTopicsCreatedAgain(t *testing.T) {
 	f.createTopic("orders", 1, nil)
 	req := kmsg.NewPtrDeleteTopicsRequest()
 	rt := kmsg.NewDeleteTopicsRequestTopic()
-	rt.TopicID = f.cluster.View().Topics["orders"].KafkaID
+	rt.TopicID = f.cluster.View().Topics.Named("orders").KafkaID
 	req.Topics, req.TimeoutMillis = append(req.Topics, rt), 5000
 	f.broker.ControlKey(int16(kmsg.Metadata), func(kmsg.Request) (kmsg.Response, error, bool) {
 		f.cluster.update(func(v *proxy.View) {
-			again := *v.Topics["orders"]
+			again := *v.Topics.Named("orders")
 			again.ID, again.KafkaID = again.ID+100, [16]byte{9, 9, 9}
-			v.Topics["orders"] = &again
+			v.Topics.Put(&again)
 		})
 		return nil, nil, false
 	})
@@ -107,7 +107,7 @@ func TestDeleteTopicsCreatedAgain(t *testing.T) {
 	if code := resp.Topics[0].ErrorCode; code != kerr.UnknownTopicOrPartition.Code {
 		t.Errorf("code %d", code)
 	}
-	if topic := f.cluster.View().Topics["orders"]; topic == nil || topic.KafkaID != [16]byte{9, 9, 9} {
+	if topic := f.cluster.View().Topics.Named("orders"); topic == nil || topic.KafkaID != [16]byte{9, 9, 9} {
 		t.Errorf("the topic of now is %+v", topic)
 	}
 }
@@ -118,7 +118,7 @@ func TestDeleteTopicsByID(t *testing.T) {
 	ids := map[string][16]byte{}
 	for _, name := range []string{"a", "b", "c", "d"} {
 		f.createTopic(name, 1, nil)
-		ids[name] = f.cluster.View().Topics[name].KafkaID
+		ids[name] = f.cluster.View().Topics.Named(name).KafkaID
 	}
 	c := f.dial()
 	named := func(name string, id [16]byte) kmsg.DeleteTopicsRequestTopic {
@@ -158,7 +158,7 @@ func TestDeleteTopicsByID(t *testing.T) {
 		t.Errorf("%d answers, want %d", len(resp.Topics), len(want))
 	}
 	for name, there := range map[string]bool{"a": false, "b": false, "c": true, "d": true} {
-		if got := f.cluster.View().Topics[name] != nil; got != there {
+		if got := f.cluster.View().Topics.Named(name) != nil; got != there {
 			t.Errorf("topic %s is there: %t", name, got)
 		}
 	}

@@ -81,7 +81,7 @@ func TestCreateTopicsChecks(t *testing.T) {
 		// What is only validated gets the same response and does not come to be.
 		tc.req.ValidateOnly = true
 		dry := do[*kmsg.CreateTopicsResponse](c, 6, tc.req).Topics[0]
-		if dry.ErrorCode != tc.code || f.cluster.View().Topics[tc.name] != nil {
+		if dry.ErrorCode != tc.code || f.cluster.View().Topics.Named(tc.name) != nil {
 			t.Errorf("%s, validated: code %d, want %d", tc.name, dry.ErrorCode, tc.code)
 		}
 		tc.req.ValidateOnly = false
@@ -89,16 +89,16 @@ func TestCreateTopicsChecks(t *testing.T) {
 		if got.ErrorCode != tc.code || (got.ErrorMessage == nil) != (tc.code == 0) {
 			t.Errorf("%s: code %d, message %v, want %d", tc.name, got.ErrorCode, got.ErrorMessage, tc.code)
 		}
-		if topic := f.cluster.View().Topics[tc.name]; tc.code == 0 {
+		if topic := f.cluster.View().Topics.Named(tc.name); tc.code == 0 {
 			if topic == nil || got.NumPartitions != int32(len(topic.Partitions)) || got.ReplicationFactor != 3 || len(got.Configs) != len(topic.Config) {
 				t.Errorf("%s: topic %+v, answer %+v", tc.name, topic, got)
 			}
 		}
 	}
-	if n := len(f.cluster.View().Topics["assigned"].Partitions); n != 2 {
+	if n := len(f.cluster.View().Topics.Named("assigned").Partitions); n != 2 {
 		t.Errorf("assigned: %d partitions", n)
 	}
-	if got := f.cluster.View().Topics["settings"].Config["retention.ms"]; got != "1000" {
+	if got := f.cluster.View().Topics.Named("settings").Config["retention.ms"]; got != "1000" {
 		t.Errorf("settings: %q", got)
 	}
 }
@@ -158,7 +158,7 @@ func TestDeleteTopics(t *testing.T) {
 		}
 		req.TopicNames = []string{"twice"}
 		do[*kmsg.DeleteTopicsResponse](c, version, req)
-		if n := len(f.cluster.View().Topics); n != 0 {
+		if n := f.cluster.View().Topics.Len(); n != 0 {
 			t.Errorf("v%d: %d topics are left", version, n)
 		}
 	}
@@ -207,13 +207,13 @@ func TestCreatePartitions(t *testing.T) {
 			t.Errorf("%s: code %d, want %d", tc.name, got, tc.code)
 		}
 	}
-	if got := ask(3, "orders", 3, true); got != 0 || len(f.cluster.View().Topics["orders"].Partitions) != 2 {
-		t.Errorf("validate: code %d, %d partitions", got, len(f.cluster.View().Topics["orders"].Partitions))
+	if got := ask(3, "orders", 3, true); got != 0 || len(f.cluster.View().Topics.Named("orders").Partitions) != 2 {
+		t.Errorf("validate: code %d, %d partitions", got, len(f.cluster.View().Topics.Named("orders").Partitions))
 	}
 	for version := int16(0); version <= 3; version++ {
 		total := 3 + int32(version)
-		if got := ask(version, "orders", total, false, []int32{2, 1}); got != 0 || len(f.cluster.View().Topics["orders"].Partitions) != int(total) {
-			t.Errorf("v%d: code %d, %d partitions", version, got, len(f.cluster.View().Topics["orders"].Partitions))
+		if got := ask(version, "orders", total, false, []int32{2, 1}); got != 0 || len(f.cluster.View().Topics.Named("orders").Partitions) != int(total) {
+			t.Errorf("v%d: code %d, %d partitions", version, got, len(f.cluster.View().Topics.Named("orders").Partitions))
 		}
 	}
 	twice := kmsg.NewPtrCreatePartitionsRequest()
@@ -231,20 +231,20 @@ func TestCreatePartitions(t *testing.T) {
 func TestAdminCallsSeeWhatOtherNodesDid(t *testing.T) {
 	f := newFixture(t, nil)
 	f.createTopic("grows", 1, nil)
-	f.cluster.update(func(v *proxy.View) { v.Topics["old"] = &proxy.Topic{ID: 99} })
+	f.cluster.update(func(v *proxy.View) { v.Topics.Put(&proxy.Topic{ID: 99, Name: "old"}) })
 	c := f.dial()
 	news := func(change func(*proxy.View)) {
 		f.cluster.mu.Lock()
 		defer f.cluster.mu.Unlock()
 		f.cluster.elsewhere = change
 	}
-	grows := f.cluster.View().Topics["grows"]
-	news(func(v *proxy.View) { delete(v.Topics, "old") })
+	grows := f.cluster.View().Topics.Named("grows")
+	news(func(v *proxy.View) { v.Topics.Delete("old") })
 	if got := do[*kmsg.CreateTopicsResponse](c, 5, newTopicOf("old", 1, 1)).Topics[0]; got.ErrorCode != 0 {
 		t.Errorf("create a topic that was deleted elsewhere: code %d", got.ErrorCode)
 	}
-	f.cluster.update(func(v *proxy.View) { delete(v.Topics, "grows") })
-	news(func(v *proxy.View) { v.Topics["grows"] = grows })
+	f.cluster.update(func(v *proxy.View) { v.Topics.Delete("grows") })
+	news(func(v *proxy.View) { v.Topics.Put(grows) })
 	more := kmsg.NewPtrCreatePartitionsRequest()
 	mt := kmsg.NewCreatePartitionsRequestTopic()
 	mt.Topic, mt.Count = "grows", 2
@@ -252,8 +252,8 @@ func TestAdminCallsSeeWhatOtherNodesDid(t *testing.T) {
 	if got := do[*kmsg.CreatePartitionsResponse](c, 3, more).Topics[0]; got.ErrorCode != 0 {
 		t.Errorf("add partitions to a topic that was created elsewhere: code %d", got.ErrorCode)
 	}
-	f.cluster.update(func(v *proxy.View) { delete(v.Topics, "grows") })
-	news(func(v *proxy.View) { v.Topics["grows"] = grows })
+	f.cluster.update(func(v *proxy.View) { v.Topics.Delete("grows") })
+	news(func(v *proxy.View) { v.Topics.Put(grows) })
 	req := kmsg.NewPtrDeleteTopicsRequest()
 	req.TopicNames = []string{"grows"}
 	if got := do[*kmsg.DeleteTopicsResponse](c, 5, req).Topics[0]; got.ErrorCode != 0 {

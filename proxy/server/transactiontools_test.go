@@ -134,9 +134,9 @@ func TestDescribeProducers(t *testing.T) {
 		}
 	}
 	f.cluster.update(func(v *proxy.View) {
-		orders := *v.Topics["orders"]
+		orders := *v.Topics.Named("orders")
 		orders.Partitions = []proxy.Partition{orders.Partitions[0], {Leader: 2, Replicas: []int32{2, 3}}}
-		v.Topics["orders"] = &orders
+		v.Topics.Put(&orders)
 	})
 	for topic, want := range map[string]string{"orders": "0 6 3", "ghost": "3 3 3", "hidden": "29 29 29", "a b": "17 17 17"} {
 		if got := codesOf(c, producersOf(topic, 0, 1, 2)); got != want {

@@ -44,7 +44,7 @@ func toAdd(v *proxy.View, req *kmsg.AddPartitionsToTxnRequest, allowed rights.To
 	resp := kmsg.NewPtrAddPartitionsToTxnResponse()
 	refused := false
 	for _, t := range req.Topics {
-		topic := v.Topics[t.Topic]
+		topic := v.Topics.Named(t.Topic)
 		denied := allowed.May(rights.Write, t.Topic).Code(kerr.CoordinatorNotAvailable)
 		entry := kmsg.AddPartitionsToTxnResponseTopic{Topic: t.Topic}
 		for _, n := range t.Partitions {

@@ -67,7 +67,7 @@ func lookUp(r *client.Request, ids []string) (states map[string]proxy.Transactio
 		}
 	}
 	topics = make(map[uint64]string, len(used))
-	for name, t := range r.Cluster.View().Topics { // deleted ones are left out
+	for name, t := range r.Cluster.View().Topics.All() { // deleted ones are left out
 		if used[t.ID] {
 			topics[t.ID] = name
 		}

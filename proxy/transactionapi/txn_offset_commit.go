@@ -47,7 +47,7 @@ func txnOffsetCommit(r *client.Request, req *kmsg.TxnOffsetCommitRequest) (kmsg.
 // toStage sets the partitions' errors in resp. It returns the other partitions' offsets, and pointers to their error codes.
 func toStage(v *proxy.View, req *kmsg.TxnOffsetCommitRequest, resp *kmsg.TxnOffsetCommitResponse, allowed rights.Topics) (offsets []proxy.OffsetToCommit, codes []*int16) {
 	for i, t := range req.Topics {
-		topic := v.Topics[t.Topic]
+		topic := v.Topics.Named(t.Topic)
 		denied := allowed.May(rights.Read, t.Topic).Code(kerr.CoordinatorNotAvailable)
 		for j, p := range t.Partitions {
 			code := &resp.Topics[i].Partitions[j].ErrorCode

@@ -19,13 +19,13 @@ import (
 func healthy(topics uint64, partitions int32) *facts {
 	leader := report{Broker: brokerSizes{Sizes: Sizes{}}, Rates: rates{}, Coordinates: true}
 	f := &facts{topics: map[string]*fsm.CatalogTopic{}, groups: map[string]*storedGroup{}, logs: map[fsm.TP]backup.Log{},
-		view: &proxy.View{Coordinator: 1, Topics: map[string]*proxy.Topic{}}, leaders: []int32{1}, reports: map[int32]response{1: {report: leader}},
+		view: &proxy.View{Coordinator: 1}, leaders: []int32{1}, reports: map[int32]response{1: {report: leader}},
 		replicas: func(uint32, fsm.TP) (all, complete []int32) { return []int32{1, 2}, []int32{1, 2} }}
 
 	for id := uint64(1); id <= topics; id++ {
 		name := fmt.Sprint("t", id)
 		shown := &proxy.Topic{ID: id}
-		f.view.Topics[name] = shown
+		f.view.Topics.Put(shown)
 		f.topics[name] = &fsm.CatalogTopic{ID: id, Name: name, Opened: partitions, Groups: make([]uint32, partitions)}
 		leader.Broker.Sizes[name] = map[int32]int64{}
 		leader.Rates[id] = map[int32]float64{}
@@ -193,7 +193,7 @@ func BenchmarkSnapshot(b *testing.B) {
 
 func TestTopicOnFullDisks(t *testing.T) {
 	f := healthy(2, 1)
-	f.view.Topics["t2"].Partitions[0].Full = true
+	f.view.Topics.Named("t2").Partitions[0].Full = true
 
 	if all := newSnapshot(f).Topics().Topics; all[0].DisksFull || !all[1].DisksFull {
 		t.Errorf("%+v", all)

@@ -19,7 +19,7 @@ func (s *Snapshot) Topic(name string) (TopicDetail, error) {
 }
 
 func (s *Snapshot) partitionsOf(t *fsm.CatalogTopic) []Partition {
-	shown := s.view.Topics[t.Name]
+	shown := s.view.Topics.Named(t.Name)
 	all := make([]Partition, t.Opened)
 	for number := range t.Opened {
 		tp := fsm.TP{Topic: t.ID, Partition: number}

@@ -42,8 +42,8 @@ func TestNodeWithoutAuthorizerLeadsNothing(t *testing.T) {
 		setAuthorizers(r, 1, 2)
 		expectAuthorizer(t, r, fsm.AuthorizerRequired, false, "node 3 serves no client")
 		s, _ := m.Cluster.Published()
-		if slices.Contains(s.Leaders, 3) || s.Unserved() > 0 || s.View.Nodes[2].Alive || len(s.View.Topics["t"].Partitions[2].ISR) != 3 {
-			t.Errorf("the leaders are %v, the nodes %+v, the partitions %+v", s.Leaders, s.View.Nodes, s.View.Topics["t"].Partitions)
+		if slices.Contains(s.Leaders, 3) || s.Unserved() > 0 || s.View.Nodes[2].Alive || len(s.View.Topics.Named("t").Partitions[2].ISR) != 3 {
+			t.Errorf("the leaders are %v, the nodes %+v, the partitions %+v", s.Leaders, s.View.Nodes, s.View.Topics.Named("t").Partitions)
 		}
 		if err := m.Cluster.Transfer(r.Ctx(), 2, 3); err == nil || !strings.Contains(err.Error(), "authorizer") {
 			t.Errorf("a transfer to node 3: %v", err)

@@ -137,16 +137,16 @@ func TestOldClusterIsServedWithoutAMemberThatIsDown(t *testing.T) {
 			r.Submit(one.Node, fsm.CatalogGroup, fsm.KindCreateTopic, fsm.CreateTopic{Name: "old", Partitions: 1, Groups: clustertest.Groups})
 			r.Submit(one.Node, fsm.CatalogGroup, fsm.KindOpen, fsm.Open{Topic: 1, Name: "old", Total: 1, Partitions: []int32{0}})
 			r.Submit(one.Node, fsm.CatalogGroup, fsm.KindTopicOpened, fsm.TopicOpened{Topic: 1, Partitions: 1})
-			r.Sees(one, "the topic", func(s *monitor.Published) bool { return s.View.Topics["old"] != nil })
+			r.Sees(one, "the topic", func(s *monitor.Published) bool { return s.View.Topics.Named("old") != nil })
 			if _, err := one.Cluster.Submit(r.Ctx(), fsm.CatalogGroup, fsm.KindDeleteTopic, fsm.DeleteTopic{Topic: 1}); err == nil {
 				t.Errorf("level %d: a topic is deleted", level)
 			}
-			if v := one.Cluster.View(); v.Starting == "" || v.CatalogReady || v.Coordinator != -1 || v.Topics["old"].Partitions[0].Leader != -1 {
+			if v := one.Cluster.View(); v.Starting == "" || v.CatalogReady || v.Coordinator != -1 || v.Topics.Named("old").Partitions[0].Leader != -1 {
 				t.Errorf("level %d: clients see %+v", level, v)
 			}
 
 			r.Sees(one, "a leader and a coordinator", func(s *monitor.Published) bool {
-				return s.View.Starting == "" && s.View.Coordinator > 0 && s.View.Topics["old"].Partitions[0].Leader > 0
+				return s.View.Starting == "" && s.View.Coordinator > 0 && s.View.Topics.Named("old").Partitions[0].Leader > 0
 			})
 			if got := one.Node.FeatureLevel(); got != fsm.MinServingLevel {
 				t.Errorf("without node 3 the level is %d", got)

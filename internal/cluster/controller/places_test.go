@@ -30,10 +30,10 @@ func TestPlaceAGroup(t *testing.T) {
 			moveGroup(r, r.Members[2], group, to)
 			for _, m := range r.Members {
 				r.Sees(m, "the partition where it went, and nowhere else", func(s *monitor.Published) bool {
-					p := s.View.Topics["t"].Partitions[part]
+					p := s.View.Topics.Named("t").Partitions[part]
 					return p.Leader == to && slices.Equal(p.Replicas, []int32{to}) && slices.Equal(p.ISR, []int32{to})
 				})
-				other := m.Cluster.View().Topics["t"].Partitions[0]
+				other := m.Cluster.View().Topics.Named("t").Partitions[0]
 				if !slices.Equal(other.Replicas, []int32{1, 2, 3}) {
 					t.Errorf("a partition of the catalog's group is on %v", other.Replicas)
 				}

@@ -92,7 +92,7 @@ func TestReconcileAfterACrash(t *testing.T) {
 		for _, m := range r.Members {
 			r.Sees(m, "every topic as the catalog wants it", func(s *monitor.Published) bool {
 				got := make(map[string]int)
-				for name, topic := range s.View.Topics {
+				for name, topic := range s.View.Topics.All() {
 					got[name] = len(topic.Partitions)
 				}
 				return maps.Equal(got, want)
@@ -197,7 +197,7 @@ func TestTopicsFromEveryNode(t *testing.T) {
 			if err := m.Cluster.CreatePartitions(r.Ctx(), name, 5); err != nil {
 				t.Fatal(err)
 			}
-			if got := len(m.Cluster.View().Topics[name].Partitions); got != 5 {
+			if got := len(m.Cluster.View().Topics.Named(name).Partitions); got != 5 {
 				t.Errorf("extended to %d partitions", got)
 			}
 			if got := code(m.Cluster.CreatePartitions(r.Ctx(), name, 5)); got != 37 {
@@ -206,7 +206,7 @@ func TestTopicsFromEveryNode(t *testing.T) {
 			if err := m.Cluster.DeleteTopic(r.Ctx(), topicCalled(m, name)); err != nil {
 				t.Fatal(err)
 			}
-			if m.Cluster.View().Topics[name] != nil {
+			if m.Cluster.View().Topics.Named(name) != nil {
 				t.Error("a deleted topic is shown")
 			}
 			again := r.Create(m, name, 1)

@@ -75,7 +75,7 @@ func TestStatusBlamesTheDiskAndNotTheBroker(t *testing.T) {
 		r, disks := withDisks(t)
 		r.Settle()
 		one := r.Members[1]
-		topic := one.Cluster.View().Topics["t"]
+		topic := one.Cluster.View().Topics.Named("t")
 		group := clustertest.TopicGroup(topic, 1)
 		at := one.Node.Group(group).Log().Applied().Get()
 

@@ -171,7 +171,7 @@ func TestWronglyDeletedTopicComesBack(t *testing.T) {
 			s.Catalog.Topics[1] = &deleted
 			s.Catalog.Version++
 		})
-		c.Sees(c.Members[3], "no topic", func(p *monitor.Published) bool { return p.View.Topics["t"] == nil })
+		c.Sees(c.Members[3], "no topic", func(p *monitor.Published) bool { return p.View.Topics.Named("t") == nil })
 
 		c.awaitSuspension(3, fsm.CatalogGroup)
 		for _, g := range c.Members[3].Node.Groups() {
@@ -180,7 +180,7 @@ func TestWronglyDeletedTopicComesBack(t *testing.T) {
 			}
 		}
 		c.awaitRepair(3, fsm.CatalogGroup)
-		c.Sees(c.Members[3], "the topic", func(p *monitor.Published) bool { return p.View.Topics["t"] != nil })
+		c.Sees(c.Members[3], "the topic", func(p *monitor.Published) bool { return p.View.Topics.Named("t") != nil })
 		c.awaitHealth()
 	})
 }

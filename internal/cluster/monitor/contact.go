@@ -108,7 +108,7 @@ func Contacts(known map[int32]*Announcement) map[int32]int {
 
 // Unserved counts the partitions without a known leader, even if Metadata still names the last known one.
 func (pub *Published) Unserved() (n int) {
-	for _, t := range pub.View.Topics {
+	for _, t := range pub.View.Topics.All() {
 		for i, p := range t.Partitions {
 			if g := pub.topics.routes[t.ID][i]; p.Leader < 0 || pub.Leaders[g] < 0 {
 				n++

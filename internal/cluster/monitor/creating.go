@@ -49,7 +49,7 @@ func (m *Monitor) ownCreating(g *raftnode.Group, notReady []fsm.TP, rep *GroupRe
 
 // BeingCreated counts the unserved partitions that only wait for their leader's broker to create them, which is not a failure.
 func (pub *Published) BeingCreated() (n int) {
-	for _, t := range pub.View.Topics {
+	for _, t := range pub.View.Topics.All() {
 		for i, p := range t.Partitions {
 			if p.NextLeader > 0 && p.NextLeader == pub.Leaders[pub.topics.routes[t.ID][i]] {
 				n++

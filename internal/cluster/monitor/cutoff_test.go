@@ -54,7 +54,7 @@ func TestCutOffNodePointsToTheOthers(t *testing.T) {
 		if !slices.Equal(listed(v), []int32{1, 2, 3}) || !v.Nodes[0].Bypassed || v.Controller < 2 || v.Coordinator != -1 || v.CatalogReady {
 			t.Errorf("it lists %v: %+v", listed(v), *v)
 		}
-		if p := v.Topics["t"].Partitions; !slices.Equal(told(s), []int32{-1, 2, 3}) || !slices.Equal(p[1].ISR, []int32{2, 3}) {
+		if p := v.Topics.Named("t").Partitions; !slices.Equal(told(s), []int32{-1, 2, 3}) || !slices.Equal(p[1].ISR, []int32{2, 3}) {
 			t.Errorf("clients are told %+v", p)
 		}
 		if m.Cluster.Follows(topic.At(1)) {
@@ -114,7 +114,7 @@ func TestCutLinkIsBridged(t *testing.T) {
 					return false
 				}
 				return leader == other && m.Node.Group(g).Leader.Get() == 0 && !m.Cluster.Follows(topic.At(int32(g))) &&
-					slices.Equal(s.View.Topics["t"].Partitions[g].ISR, []int32{other, 3})
+					slices.Equal(s.View.Topics.Named("t").Partitions[g].ISR, []int32{other, 3})
 			})
 		}
 		r.Sees(r.Members[2], "the coordinator, and that its catalog is old", func(s *monitor.Published) bool {
@@ -151,7 +151,7 @@ func TestAboutToLead(t *testing.T) {
 		topic := r.Create(r.Members[1], "t", 1)
 		m, p := r.LeaderOf(0), topic.At(0)
 		ready := func(is bool) { m.Applier.Edit(func() { m.Applier.Unready[fsm.TP(p)] = !is }) }
-		r.Sees(m, "the topic", func(s *monitor.Published) bool { return s.View.Topics["t"] != nil })
+		r.Sees(m, "the topic", func(s *monitor.Published) bool { return s.View.Topics.Named("t") != nil })
 		ready(false)
 		if !m.Cluster.AboutToLead(p) || r.Members[m.ID%3+1].Cluster.AboutToLead(p) {
 			t.Error("the leader, and no other node, is about to lead a new partition")

@@ -9,7 +9,7 @@ import (
 	"lockstep/internal/testkit/clustertest"
 )
 
-func epochOf(m *clustertest.Member) int32 { return m.Cluster.View().Topics["t"].LeaderEpoch(0) }
+func epochOf(m *clustertest.Member) int32 { return m.Cluster.View().Topics.Named("t").LeaderEpoch(0) }
 
 func TestEpochRisesWithEveryLeaderAndNeverFalls(t *testing.T) {
 	t.Parallel()
@@ -28,7 +28,7 @@ func TestEpochRisesWithEveryLeaderAndNeverFalls(t *testing.T) {
 		}
 
 		r.Settle()
-		if err := two.Cluster.DeleteTopic(r.Ctx(), two.Cluster.View().Topics["t"]); err != nil {
+		if err := two.Cluster.DeleteTopic(r.Ctx(), two.Cluster.View().Topics.Named("t")); err != nil {
 			t.Fatal(err)
 		}
 		r.Create(two, "t", 1) // in another Raft group, which has had fewer elections

@@ -27,7 +27,7 @@ func TestNodeWithoutBrokerIsNotShown(t *testing.T) {
 							alive = append(alive, n.ID)
 						}
 					}
-					return slices.Equal(alive, want) && slices.Contains(want, s.View.Controller) && s.View.Topics["t"] != nil
+					return slices.Equal(alive, want) && slices.Contains(want, s.View.Controller) && s.View.Topics.Named("t") != nil
 				})
 			}
 		}
@@ -35,7 +35,7 @@ func TestNodeWithoutBrokerIsNotShown(t *testing.T) {
 		up := r.Members[1].Broker.Get()
 		r.Members[1].Broker.Set(monitor.BrokerReport{Error: "gone"})
 		shows("the two others", 2, 3)
-		if v := r.Members[2].Cluster.View(); len(v.Nodes) != 3 || !slices.ContainsFunc(v.Topics["t"].Partitions, func(p proxy.Partition) bool { return len(p.Replicas) == 3 }) {
+		if v := r.Members[2].Cluster.View(); len(v.Nodes) != 3 || !slices.ContainsFunc(v.Topics.Named("t").Partitions, func(p proxy.Partition) bool { return len(p.Replicas) == 3 }) {
 			t.Errorf("its replicas are not shown: %+v", v)
 		}
 		r.Members[2].Broker.Set(monitor.BrokerReport{Error: "gone"})

@@ -21,7 +21,7 @@ func TestWitnessCountsOnlyWithASecondBroker(t *testing.T) {
 			t.Helper()
 			r.Sees(one, what, func(s *monitor.Published) bool {
 				var got []int
-				for _, p := range s.View.Topics["t"].Partitions {
+				for _, p := range s.View.Topics.Named("t").Partitions {
 					n, all := p.Copies()
 					if all < 2 {
 						t.Errorf("%s: min.insync.replicas falls to %d", what, all)
@@ -49,7 +49,7 @@ func TestWitnessCountsOnlyWithASecondBroker(t *testing.T) {
 		}
 		r.Sees(one, "an awaited node", func(s *monitor.Published) bool { return len(s.View.Nodes[1].Listeners) == 0 })
 		inSync("node 2 awaited", 1, 1)
-		if p := one.Cluster.View().Topics["t"].Partitions[0]; len(p.Replicas) != 2 {
+		if p := one.Cluster.View().Topics.Named("t").Partitions[0]; len(p.Replicas) != 2 {
 			t.Errorf("the awaited node is no replica: %+v", p)
 		}
 	})

@@ -18,7 +18,7 @@ func showLeader(r *clustertest.Rig, when string, want int32) {
 	r.Settle()
 
 	for _, m := range r.Members {
-		topic := m.Cluster.View().Topics["t"]
+		topic := m.Cluster.View().Topics.Named("t")
 		p := topic.Partitions[0]
 		if p.Leader != -1 || p.ShownLeader() != want || want > 0 && !slices.Contains(p.ISR, want) {
 			r.T.Errorf("%s: node %d has %+v, want leader %d", when, m.ID, p, want)

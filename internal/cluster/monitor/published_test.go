@@ -27,10 +27,10 @@ func TestMayHaveRecords(t *testing.T) {
 		"one is not heard of":    {topic(-1, -1), []int32{1, -1}, "its leaders are not known"},
 		"not shown here yet":     {nil, []int32{1, 2}, "its leaders are not known"},
 	} {
-		s := &Published{View: &proxy.View{Topics: map[string]*proxy.Topic{}}, Leaders: tc.groups,
+		s := &Published{View: &proxy.View{}, Leaders: tc.groups,
 			topics: &publishedTopics{routes: map[uint64][]uint32{7: {0, 1}}}}
 		if tc.topic != nil {
-			s.View.Topics["late"] = tc.topic
+			s.View.Topics.Put(tc.topic)
 		}
 		if err := s.MayHaveRecords(7, "late"); (err == nil) != (tc.want == "") || err != nil && err.Error() != tc.want {
 			t.Errorf("%s: %v, want %q", name, err, tc.want)

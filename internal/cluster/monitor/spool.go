@@ -96,7 +96,7 @@ func (m *Monitor) CopyAwaited(defaults func() map[string]string) bool {
 
 // neededInSync reports whether a partition is below its min.insync.replicas while this node is not in sync.
 func neededInSync(v *proxy.View, byDefault string) bool {
-	for _, t := range v.Topics {
+	for _, t := range v.Topics.All() {
 		least, err := strconv.Atoi(strings.TrimSpace(cmp.Or(t.Config[kafkaconfig.MinInSyncReplicas], byDefault)))
 		if err != nil {
 			continue

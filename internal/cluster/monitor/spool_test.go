@@ -61,7 +61,7 @@ func TestCopyOfManyPartitionsLeavesOtherTopicsInSync(t *testing.T) {
 }
 
 func TestCopyIsAwaitedBelowMinInSync(t *testing.T) {
-	v := &proxy.View{Self: 2, Topics: map[string]*proxy.Topic{"t": {Partitions: []proxy.Partition{{Replicas: []int32{1, 2}, ISR: []int32{1}}}}}}
+	v := &proxy.View{Self: 2, Topics: proxy.TopicsOf(&proxy.Topic{Name: "t", Partitions: []proxy.Partition{{Replicas: []int32{1, 2}, ISR: []int32{1}}}})}
 	if neededInSync(v, "1") || !neededInSync(v, "2") {
 		t.Error("only min.insync.replicas=2 needs the second replica")
 	}

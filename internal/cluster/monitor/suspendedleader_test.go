@@ -32,7 +32,7 @@ func TestSuspendedLeaderIsConfirmedFirst(t *testing.T) {
 		r, topic, lead, suspend := suspendable(t)
 		ours := func() bool {
 			v := lead.Cluster.View()
-			return v.Leads(v.Topics["t"], 0)
+			return v.Leads(v.Topics.Named("t"), 0)
 		}
 		if !ours() {
 			t.Fatal("the leader does not name itself")
@@ -64,7 +64,7 @@ func TestConfirmationAfterASuspensionWakesRequests(t *testing.T) {
 		defer cancel()
 		confirmed := func(*proxy.View) bool {
 			v := lead.Cluster.View()
-			return v.Leads(v.Topics["t"], 0)
+			return v.Leads(v.Topics.Named("t"), 0)
 		}
 		if !watch.Until(ctx, lead.Cluster.Changed, confirmed) {
 			t.Error("no change has followed the confirmation")
@@ -81,7 +81,7 @@ func TestDeleteRecordsWaitsForASuspendedLeader(t *testing.T) {
 		if _, err := lead.Cluster.DeleteRecords(r.Ctx(), topic, 0, -1); err != nil {
 			t.Fatal(err)
 		}
-		if v := lead.Cluster.View(); !v.Leads(v.Topics["t"], 0) {
+		if v := lead.Cluster.View(); !v.Leads(v.Topics.Named("t"), 0) {
 			t.Error("it has deleted records before its leadership was confirmed")
 		}
 	})

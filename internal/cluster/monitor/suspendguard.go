@@ -132,8 +132,7 @@ func (m *Monitor) watchSuspensions(ctx context.Context) {
 // are unconfirmed.
 func withoutOwnLeaders(full *proxy.View) *proxy.View {
 	v := *full
-	v.Topics = make(map[string]*proxy.Topic, len(full.Topics))
-	for name, t := range full.Topics {
+	for _, t := range full.Topics.All() {
 		copied := *t
 		copied.Partitions = slices.Clone(t.Partitions)
 		for n, p := range t.Partitions {
@@ -142,7 +141,7 @@ func withoutOwnLeaders(full *proxy.View) *proxy.View {
 				copied.Partitions[n].Leader = -1
 			}
 		}
-		v.Topics[name] = &copied
+		v.Topics.Put(&copied)
 	}
 	return &v
 }

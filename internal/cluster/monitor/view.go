@@ -33,7 +33,7 @@ func (pub *Published) same(old *Published) bool {
 		return false
 	}
 	a, b := *pub.View, *old.View
-	a.Topics, b.Topics = nil, nil // compared above, and too many to compare here
+	a.Topics, b.Topics = proxy.Topics{}, proxy.Topics{} // compared above, and too many to compare here
 	return reflect.DeepEqual(a, b)
 }
 
@@ -197,7 +197,7 @@ func (pub *Published) Leaderless() int { return pub.topics.leaderless }
 
 // Topic returns the topic with that id, nil if the view has none.
 func (pub *Published) Topic(id uint64, name string) *proxy.Topic {
-	if t := pub.View.Topics[name]; t != nil && t.ID == id {
+	if t := pub.View.Topics.Named(name); t != nil && t.ID == id {
 		return t
 	}
 	return nil

@@ -70,9 +70,9 @@ func TestEveryNodeShowsTheSameCluster(t *testing.T) {
 		r := clustertest.Running(t, nil)
 		r.Create(r.Members[2], "t", 6)
 		for _, m := range r.Members {
-			r.Sees(m, "the topic", func(s *monitor.Published) bool { return s.View.Topics["t"] != nil })
+			r.Sees(m, "the topic", func(s *monitor.Published) bool { return s.View.Topics.Named("t") != nil })
 			v := m.Cluster.View()
-			topic := v.Topics["t"]
+			topic := v.Topics.Named("t")
 			if len(topic.Partitions) != 6 || v.Controller != 1 {
 				t.Errorf("node %d shows %d partitions, controller %d", m.ID, len(topic.Partitions), v.Controller)
 			}
@@ -132,7 +132,7 @@ func TestDeadLeaderIsReplacedInTheView(t *testing.T) {
 				if clustertest.Leads(s, "t", 1) == 0 {
 					return false
 				}
-				p := s.View.Topics["t"].Partitions[1]
+				p := s.View.Topics.Named("t").Partitions[1]
 				return len(p.ISR) == 2 && len(p.Replicas) == 3 && !s.View.Nodes[dead.ID-1].Alive && s.View.Controller != dead.ID
 			})
 			r.Reports(m, "the dead node", func(s status.Cluster) bool {
@@ -140,7 +140,7 @@ func TestDeadLeaderIsReplacedInTheView(t *testing.T) {
 			})
 		}
 		r.Start(dead.ID)
-		r.Sees(r.Members[dead.ID], "the catalog again", func(s *monitor.Published) bool { return s.View.CatalogReady && s.View.Topics["t"] != nil })
+		r.Sees(r.Members[dead.ID], "the catalog again", func(s *monitor.Published) bool { return s.View.CatalogReady && s.View.Topics.Named("t") != nil })
 		r.Reports(r.Members[dead.ID], "a healthy cluster", func(s status.Cluster) bool { return s.Healthy })
 	})
 }

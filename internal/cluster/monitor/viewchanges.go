@@ -67,6 +67,6 @@ func (in *topicInputs) unchangedIn(old *publishedTopics) func(*fsm.CatalogTopic)
 		if old.inputs.catalog[t.ID] != t || changed[t.ID] { // the catalog replaces a topic to change it
 			return nil
 		}
-		return old.topics[t.Name]
+		return old.topics.Named(t.Name)
 	}
 }

@@ -64,7 +64,7 @@ func TestViewFromAnEarlierOneEqualsANewOne(t *testing.T) {
 			view = in.build(view, noEarlierSettings)
 		}
 		fresh := in.build(nil, noEarlierSettings)
-		if !reflect.DeepEqual(view.topics, fresh.topics) || view.leaderless != fresh.leaderless {
+		if !reflect.DeepEqual(maps.Collect(view.topics.All()), maps.Collect(fresh.topics.All())) || view.leaderless != fresh.leaderless {
 			t.Fatalf("step %d: the views differ, for the inputs %+v", step, in)
 		}
 	}
@@ -75,8 +75,8 @@ func TestOnePartitionRebuildsOnlyItsTopic(t *testing.T) {
 	before := in.build(nil, noEarlierSettings)
 	in.notReady = []fsm.TP{{Topic: 7}}
 
-	for name, topic := range in.build(before, noEarlierSettings).topics {
-		if rebuilt := topic != before.topics[name]; rebuilt != (name == "t7") {
+	for name, topic := range in.build(before, noEarlierSettings).topics.All() {
+		if rebuilt := topic != before.topics.Named(name); rebuilt != (name == "t7") {
 			t.Errorf("topic %s was built again: %t", name, rebuilt)
 		}
 	}

@@ -29,7 +29,7 @@ func TestReplacedMemberLooksLikeABrokerThatIsDown(t *testing.T) {
 		replaceNode3(r)
 
 		v := r.Members[1].Cluster.View()
-		p := v.Topics["t"].Partitions[0]
+		p := v.Topics.Named("t").Partitions[0]
 		if !slices.Equal(p.Replicas, []int32{1, 2, 3}) || !slices.Equal(p.ISR, []int32{1, 2}) {
 			t.Errorf("the replicas are %v, and %v are in sync", p.Replicas, p.ISR)
 		}
@@ -47,7 +47,7 @@ func TestReplacedWitnessStillAllowsThreeReplicas(t *testing.T) {
 		replaceNode3(r)
 
 		v := r.Members[1].Cluster.View()
-		if inSync, all := v.Topics["t"].Partitions[0].Copies(); v.MaxReplicas() != 3 || v.Replicas != 3 || inSync != 2 || all != 3 {
+		if inSync, all := v.Topics.Named("t").Partitions[0].Copies(); v.MaxReplicas() != 3 || v.Replicas != 3 || inSync != 2 || all != 3 {
 			t.Errorf("%d of %d copies are in sync, and clients see %+v", inSync, all, v)
 		}
 	})
@@ -66,7 +66,7 @@ func TestNodeThatIsAddedAgainIsNoReplicaYet(t *testing.T) {
 		r.Submit(one.Node, fsm.CatalogGroup, fsm.KindAddNode, fsm.AddNode{ID: 3, Raft: r.Peers[3]})
 		r.Settle()
 
-		if inSync, all := one.Cluster.View().Topics["t"].Partitions[0].Copies(); inSync != 2 || all != 2 {
+		if inSync, all := one.Cluster.View().Topics.Named("t").Partitions[0].Copies(); inSync != 2 || all != 2 {
 			t.Errorf("%d of %d copies are in sync", inSync, all)
 		}
 	})

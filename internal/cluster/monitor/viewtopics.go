@@ -12,7 +12,7 @@ import (
 // they are expensive to build, so a topic is only built again when its inputs have changed.
 type publishedTopics struct {
 	inputs topicInputs
-	topics map[string]*proxy.Topic
+	topics proxy.Topics
 	routes map[uint64][]uint32 // group by partition, by topic id
 
 	leaderless int // partitions
@@ -79,7 +79,7 @@ func (m *Monitor) previousSettings(t *fsm.CatalogTopic) func(int32) (map[string]
 
 // build builds the topics that clients see, and takes the unchanged ones from old, which may be nil.
 func (in *topicInputs) build(old *publishedTopics, before func(*fsm.CatalogTopic) func(int32) (map[string]string, bool)) *publishedTopics {
-	out := &publishedTopics{inputs: *in, topics: make(map[string]*proxy.Topic, len(in.catalog)), routes: make(map[uint64][]uint32, len(in.catalog))}
+	out := &publishedTopics{inputs: *in, routes: make(map[uint64][]uint32, len(in.catalog))}
 	out.growing = growingTopics(in.catalog)
 	unchanged := in.unchangedIn(old)
 	for _, t := range in.catalog {
@@ -95,7 +95,7 @@ func (in *topicInputs) build(old *publishedTopics, before func(*fsm.CatalogTopic
 			topic.Before = before(t)
 		}
 		out.routes[t.ID] = t.Groups
-		out.topics[t.Name] = topic
+		out.topics.Put(topic)
 		out.leaderless += topic.Leaderless()
 	}
 	return out

@@ -32,7 +32,7 @@ func TestWitnessIsCountedAndNotShown(t *testing.T) {
 			t.Helper()
 			r.Sees(one, what, func(s *monitor.Published) bool {
 				for name, replicas := range map[string]int{"all": 3, "three": 3, "two": 2} {
-					p := s.View.Topics[name].Partitions[0]
+					p := s.View.Topics.Named(name).Partitions[0]
 					if p.Leader == 3 || len(p.Replicas) != 2 || slices.Contains(p.Replicas, 3) {
 						t.Fatalf("clients see %+v", p)
 					}

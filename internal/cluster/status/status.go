@@ -219,7 +219,7 @@ func (r *Reporter) Status() Cluster {
 
 // describe returns the facts from which the causes are derived.
 func (r *Reporter) describe(published *monitor.Published, announced map[int32]*monitor.Announcement, rejected map[int32]finding.Reason) Cluster {
-	out := Cluster{ClusterID: r.clusterID, NodeID: r.self, Topics: len(published.View.Topics), FeatureLevel: r.node.FeatureLevel(),
+	out := Cluster{ClusterID: r.clusterID, NodeID: r.self, Topics: published.View.Topics.Len(), FeatureLevel: r.node.FeatureLevel(),
 		ShareGroups: r.shareGroups(), Floating: r.floatingAddresses(announced[r.self]), LeaderChanges: r.node.LeaderChanges(), Rebuilds: r.rebuilds()}
 	r.node.Catalog().Read(func(g *fsm.Group) { out.Unadopted = len(g.Catalog.Adoption.Waiting) })
 	_, registered := r.node.CatalogNodes()

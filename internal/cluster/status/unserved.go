@@ -28,7 +28,7 @@ func (r *Reporter) underMinInSync(v *proxy.View) (n int) {
 		defaults = r.topicDefaults()
 	}
 
-	for _, t := range v.Topics {
+	for _, t := range v.Topics.All() {
 		setting := cmp.Or(t.Config[kafkaconfig.MinInSyncReplicas], defaults[kafkaconfig.MinInSyncReplicas])
 		least, err := strconv.Atoi(strings.TrimSpace(setting))
 		if err != nil {

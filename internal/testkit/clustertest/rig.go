@@ -230,10 +230,10 @@ func (r *Rig) Create(m *Member, name string, partitions int32) *proxy.Topic {
 		r.T.Fatalf("create %s at node %d: %v", name, m.ID, err)
 	}
 	r.Sees(m, "the leaders of "+name, func(s *monitor.Published) bool {
-		t := s.View.Topics[name]
+		t := s.View.Topics.Named(name)
 		return t != nil && !slices.ContainsFunc(t.Partitions, func(p proxy.Partition) bool { return p.Leader < 0 })
 	})
-	return m.Cluster.View().Topics[name]
+	return m.Cluster.View().Topics.Named(name)
 }
 
 // LeaderOf returns the node that clients see as a group's leader.

@@ -63,7 +63,7 @@ func (r *Rig) Sees(m *Member, what string, ok func(*monitor.Published) bool) {
 
 // Leads returns a partition's leader in a view, 0 if the view does not have the partition.
 func Leads(s *monitor.Published, topic string, p int) int32 {
-	t := s.View.Topics[topic]
+	t := s.View.Topics.Named(topic)
 	if t == nil || p >= len(t.Partitions) {
 		return 0
 	}

@@ -55,7 +55,7 @@ func (r *sickRound) wait(limit time.Duration, done func() bool) bool {
 
 // namedLeader returns the leader of a partition as some node tells its clients, or nil.
 func (r *sickRound) namedLeader(p partition) *machine {
-	t := oneOf(r.rnd, r.responsive()...).node.Monitor().View().Topics[p.topic]
+	t := oneOf(r.rnd, r.responsive()...).node.Monitor().View().Topics.Named(p.topic)
 	if t == nil || t.Partitions[p.number].Leader < 1 {
 		return nil
 	}
