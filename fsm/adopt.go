@@ -253,8 +253,7 @@ func (c *Catalog) adoptTopic(a *AdoptTopic, clockMs int64) Result {
 	if a.Replaces != nil {
 		c.replaceTopic(t, a)
 	}
-	c.Topics[t.ID] = t
-	c.names.ids[t.Name] = t.ID
+	c.PutTopic(t)
 	c.setWaiting(c.Adoption.Waiting)
 	c.skipProducerID(a.LastProducer)
 	c.adoptGroups(a, c.consumersEnv(clockMs))

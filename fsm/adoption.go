@@ -44,12 +44,10 @@ func (c *Catalog) BrokersUnasked() bool {
 	if c.Adoption.Done || len(c.names.deleted) > 0 {
 		return false
 	}
-	for _, t := range c.Topics {
-		if t.Adopted == nil || c.FeatureLevel < WitnessLevel {
-			return false
-		}
+	if c.FeatureLevel < WitnessLevel {
+		return len(c.Topics) == 0
 	}
-	return true
+	return c.names.index.created == 0
 }
 
 // Upgraded reports whether the cluster has run a build that does not ask the brokers for their topics. Nothing depends on it, but

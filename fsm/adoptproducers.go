@@ -36,6 +36,7 @@ func (g *Group) adoptProducers(a *AdoptProducers) Result {
 	}
 	if p.NextOffset == a.End && p.producers.len() == 0 {
 		p.remember(a.Batches, false, g.ClockMs)
+		g.derived.changed.Note(a.TP)
 	}
 	return Result{TP: a.TP}
 }

@@ -3,6 +3,7 @@ package fsm
 import (
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -104,7 +105,7 @@ type CoordinatorSlot struct {
 type Catalog struct {
 	Version      uint64 // index of the last change, for readers' caches
 	Nodes        map[int32]*CatalogNode
-	Topics       map[uint64]*CatalogTopic
+	Topics       map[uint64]*CatalogTopic // written only by PutTopic and RemoveTopic
 	names        topicNames
 	counters     counters
 	Coordinators []CoordinatorSlot     // empty until first assigned
@@ -132,6 +133,10 @@ type topicNames struct {
 	remembered map[string]DeletedTopic // by name; from RisingEpochsLevel on
 	finalEnds  []FinalEnds             // the newest last; from FinalEndsLevel on
 	reserved   reservations
+
+	index topicIndex
+	// deletedIDs caches DeletedIDs. It is atomic because readers fill it, and they hold only a read lock.
+	deletedIDs atomic.Pointer[map[[16]byte]bool]
 }
 
 type entry struct {
@@ -151,7 +156,7 @@ func newCatalog() *Catalog {
 	return &Catalog{
 		Nodes:        make(map[int32]*CatalogNode),
 		Topics:       make(map[uint64]*CatalogTopic),
-		names:        topicNames{ids: make(map[string]uint64), reserved: reservations{make(map[uint64]string), make(map[uint64][]*AdoptGroups)}},
+		names:        topicNames{ids: make(map[string]uint64), index: newTopicIndex(), reserved: reservations{make(map[uint64]string), make(map[uint64][]*AdoptGroups)}},
 		counters:     counters{nextTopic: 1, nextProducer: ClientProducerBase},
 		Consumers:    consumers.New(),
 		Rebuilds:     make(map[uint64]int32),
@@ -315,8 +320,7 @@ func (c *Catalog) createTopic(a *CreateTopic) Result {
 	t.Groups = c.spread(nil, t.ID, a.Partitions, a.Groups)
 	c.counters.nextTopic++
 	c.unreserve(a.Name)
-	c.Topics[t.ID] = t
-	c.names.ids[t.Name] = t.ID
+	c.PutTopic(t)
 	c.setWaiting(c.Adoption.Waiting)
 	return Result{Topic: t.ID}
 }
@@ -325,7 +329,7 @@ func (c *Catalog) createTopic(a *CreateTopic) Result {
 func (c *Catalog) edit(t *CatalogTopic, f func(*CatalogTopic)) {
 	cp := *t
 	f(&cp)
-	c.Topics[t.ID] = &cp
+	c.PutTopic(&cp)
 }
 
 func (c *Catalog) topicOpened(a *TopicOpened) (Result, bool) {
@@ -366,8 +370,7 @@ func (c *Catalog) topicClosed(a *TopicClosed) (Result, bool) {
 		return belowFinalEndsLevel(), false
 	}
 	c.rememberEnds(t, a.Ends)
-	delete(c.Topics, t.ID)
-	delete(c.names.ids, t.Name)
+	c.RemoveTopic(t.ID)
 	c.noteDeletedName(t.Name)
 	c.dropRebuild(t.ID)
 	c.forgetLost(t.ID)

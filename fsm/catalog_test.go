@@ -19,7 +19,7 @@ func dumpCatalog(c *Catalog) string {
 		}
 		s += string(raw) + "\n"
 	}
-	return s + dumpAll(c.Transactions, c.Consumers)
+	return s + dumpTopicIndex(c) + dumpAll(c.Transactions, c.Consumers)
 }
 
 // consumersOf returns the consumer groups as JSON, which has no structs as keys.

@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"slices"
-	"strings"
 
 	"lockstep/kafkawire"
 )
@@ -41,21 +40,28 @@ func (c *Catalog) rememberDeleted(t *CatalogTopic, term uint64) {
 	}
 	id := t.KafkaID(c.TopicSeed)
 	c.names.remembered[t.Name] = DeletedTopic{ID: id[:], Epoch: t.HighestEpoch(term)}
+	c.names.deletedIDs.Store(nil)
 }
 
 // forgetDeleted keeps the entry of a deletion that is under way, whose name is about to enter the list again.
 func (c *Catalog) forgetDeleted(name string) {
 	if t := c.TopicByName(name); t == nil || t.State != TopicDeleting {
 		delete(c.names.remembered, name)
+		c.names.deletedIDs.Store(nil)
 	}
 }
 
-// DeletedIDs returns the ids that clients knew for the last topic of each deleted name.
+// DeletedIDs returns the ids that clients knew for the last topic of each deleted name. Callers share the map, and must not
+// modify it.
 func (c *Catalog) DeletedIDs() map[[16]byte]bool {
+	if cached := c.names.deletedIDs.Load(); cached != nil {
+		return *cached
+	}
 	ids := make(map[[16]byte]bool, len(c.names.remembered))
 	for _, t := range c.names.remembered {
 		ids[[16]byte(t.ID)] = true
 	}
+	c.names.deletedIDs.Store(&ids)
 	return ids
 }
 
@@ -84,11 +90,11 @@ func (c *Catalog) MayBeDeleted(name string) bool {
 // "". Brokers would refuse one of the two. Topics that are being deleted count.
 func (c *Catalog) CollidingTopic(name string) string {
 	found := ""
-	if c.FeatureLevel < 1 || !strings.ContainsAny(name, "._") {
+	if c.FeatureLevel < 1 || !canCollide(name) {
 		return found
 	}
-	for other := range c.names.ids {
-		if kafkawire.TopicNamesCollide(name, other) && (found == "" || other < found) {
+	for _, other := range c.names.index.folded[kafkawire.FoldTopicName(name)] {
+		if other != name && (found == "" || other < found) {
 			found = other
 		}
 	}

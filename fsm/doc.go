@@ -19,6 +19,12 @@
 //   - An unknown command or field stops the node, because skipping it would make the state diverge. A new command belongs to a
 //     feature level, and is proposed only when every member supports that level; see FeatureLevel.
 //
+// # Indexes and changes
+//
+// A command for one topic does not scan the others, and a reader need not either. ChangedTopics, ChangedPartitions and
+// consumers.State.ChangedGroups say what has changed since the reader last looked. These journals and the indexes beside them are
+// not encoded. A decoded state rebuilds its indexes and starts new journals, so its readers read everything once.
+//
 // # Idle producers
 //
 // The state machine knows no memory limit. EvictProducers names a time of the replicated clock, and spares open transactions and

@@ -7,6 +7,8 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+
+	"lockstep/fsm/changes"
 )
 
 // dumpAll prints values with their unexported fields, and does not use the codec. What two pointers
@@ -28,6 +30,7 @@ func (d *dumper) value(v reflect.Value) {
 	d.WriteByte('(')
 	defer d.WriteByte(')')
 	switch kind := v.Kind(); {
+	case v.Type() == reflect.TypeFor[*changes.Journal[string]](): // it is not part of the state
 	case v.Type() == reflect.TypeFor[*list.Element]():
 		d.value(v.Elem().FieldByName("Value"))
 	case v.Type() == reflect.TypeFor[list.List]():

@@ -3,10 +3,10 @@ package fsm
 import (
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"lockstep/fsm/changes"
 	"lockstep/fsm/partlog"
 	"lockstep/fsm/sharestate"
 	"lockstep/fsm/txnids"
@@ -125,12 +125,14 @@ type Group struct {
 	SharePartitions sharestate.SharePartitions // not in Partitions, which the applier clones
 	Catalog         *Catalog                   // nil except in group 0
 
+	derived       partitionIndex
 	onlyPartition *TP // if not nil, Apply processes this partition only
 }
 
 // NewGroup returns the state machine of an empty log.
 func NewGroup(id uint32) *Group {
 	g := &Group{ID: id, Partitions: make(map[TP]*Partition), Topics: make(map[uint64]*Open), SharePartitions: make(sharestate.SharePartitions)}
+	g.derived = partitionIndex{changed: changes.New[TP](), byTopic: make(map[uint64][]int32)}
 	if id == CatalogGroup {
 		g.Catalog = newCatalog()
 	}
@@ -143,9 +145,11 @@ func NewGroup(id uint32) *Group {
 func (g *Group) OnlyPartition(tp TP) *Group {
 	c := &Group{ID: g.ID, Index: g.Index, ClockMs: g.ClockMs, CatalogIndex: g.CatalogIndex, Recovery: g.Recovery, KeepsSpans: g.KeepsSpans,
 		Partitions: make(map[TP]*Partition), Topics: make(map[uint64]*Open), ProtectsProducers: g.ProtectsProducers, onlyPartition: &tp}
+	c.derived.byTopic = make(map[uint64][]int32)
 	if p, ok := g.Partitions[tp]; ok {
-		c.Partitions[tp] = p.clone()
+		c.addPartition(p.clone())
 		c.Topics[tp.Topic] = g.Topics[tp.Topic]
+		c.derived.adopted = c.adoptedIn(tp.Topic)
 	}
 	return c
 }
@@ -174,6 +178,7 @@ type gains struct {
 func (g gains) append(p *Partition, it partlog.Item) {
 	before := p.End()
 	p.append(it)
+	g.group.derived.changed.Note(p.TP)
 	g.group.Growth += ProducerMemory * p.producers.added
 	p.producers.added = 0
 	if g.items != nil {
@@ -308,13 +313,15 @@ func (g *Group) open(a *Open) Result {
 		}
 	}
 	g.CatalogIndex = a.CatalogIndex
+	adoptedBefore := g.adoptedIn(a.Topic)
 	for _, n := range a.Partitions {
 		tp := TP{Topic: a.Topic, Partition: n}
 		if g.onlyPartition != nil && *g.onlyPartition != tp {
 			continue
 		}
 		if _, ok := g.Partitions[tp]; !ok {
-			g.Partitions[tp] = openPartition(a, tp, g.Recovery)
+			g.addPartition(openPartition(a, tp, g.Recovery))
+			g.derived.changed.Note(tp)
 			g.Partitions[tp].producers.protected = g.ProtectsProducers
 			if log := a.Adopted.partition(n); log != nil {
 				g.Partitions[tp].remember(log.Senders, a.Adopted.OwnProducers, g.ClockMs)
@@ -333,6 +340,7 @@ func (g *Group) open(a *Open) Result {
 	if len(r.Partitions) > 0 || old != nil {
 		g.Topics[a.Topic] = a
 	}
+	g.derived.adopted += g.adoptedIn(a.Topic) - adoptedBefore
 	return r
 }
 
@@ -342,18 +350,18 @@ func (g *Group) close(a *Close) Result {
 		return Result{Verdict: Rejected, Code: CodeStaleCatalog, Message: "older than the catalog this group has seen", Closed: r.Closed}
 	}
 	g.CatalogIndex = a.CatalogIndex
-	for tp := range g.Partitions {
-		if tp.Topic == a.Topic {
-			r.Partitions = append(r.Partitions, tp)
-		}
+	for p := range g.PartitionsOf(a.Topic) {
+		r.Partitions = append(r.Partitions, p.TP)
 	}
-	slices.SortFunc(r.Partitions, TP.Compare)
 	r.Closed.LogEnds = make(map[int32]int64, len(r.Partitions))
 	for _, tp := range r.Partitions {
 		r.Closed.LogEnds[tp.Partition] = g.Partitions[tp].FirstNewOffset()
 		delete(g.Partitions, tp)
 		delete(g.SharePartitions, tp)
+		g.derived.changed.Note(tp)
 	}
+	g.derived.adopted -= g.adoptedIn(a.Topic)
+	delete(g.derived.byTopic, a.Topic)
 	delete(g.Topics, a.Topic)
 	if len(r.Partitions) > 0 {
 		g.PartitionsVersion++

@@ -220,6 +220,7 @@ func dump(g *Group) string {
 			}
 		}
 	}
+	s += fmt.Sprintln("partitions", g.derived.byTopic, "adopted", g.AdoptedPartitions())
 	if g.Catalog != nil {
 		s += dumpCatalog(g.Catalog)
 	}

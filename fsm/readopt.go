@@ -29,7 +29,7 @@ func (c *Catalog) HasOneNode() bool {
 
 // ReplacesTopic reports whether a topic has taken the place of another, and is not open yet.
 func (c *Catalog) ReplacesTopic() bool {
-	for _, t := range c.Topics {
+	for t := range c.PendingTopics() {
 		if t.Replaces != nil {
 			return true
 		}
@@ -93,7 +93,7 @@ func (c *Catalog) replaceTopic(t *CatalogTopic, a *AdoptTopic) {
 	t.Groups = c.spread(old.Groups, t.ID, int32(len(a.Adopted.Partitions)), a.Groups)
 
 	c.Consumers.MoveTopic(old.ID, t.ID)
-	delete(c.Topics, old.ID)
+	c.RemoveTopic(old.ID)
 	c.dropRebuild(old.ID)
 	c.forgetLost(old.ID)
 }

@@ -68,6 +68,7 @@ func (g *Group) recover(a *Recover) Result {
 	for _, p := range g.Partitions {
 		p.recover(a.Number)
 	}
+	g.derived.changed.Reset()
 	if a.Reconcile != nil {
 		g.forgetCatalogIndexes()
 	}
@@ -119,7 +120,7 @@ func (c *Catalog) reconcile(r *Reconciliation, clockMs int64) {
 		c.topicClosed(&TopicClosed{Topic: id})
 	}
 	for _, t := range r.Changed {
-		c.putTopic(t, clockMs)
+		c.reconcileTopic(t, clockMs)
 	}
 
 	c.Consumers.Recover(c.consumersEnv(clockMs), r.resume)
@@ -133,8 +134,8 @@ func (c *Catalog) reconcile(r *Reconciliation, clockMs int64) {
 	}
 }
 
-// putTopic adds or replaces a topic. It skips one that would contradict the catalog.
-func (c *Catalog) putTopic(t CatalogTopic, clockMs int64) {
+// reconcileTopic adds or replaces a topic. It skips one that would contradict the catalog.
+func (c *Catalog) reconcileTopic(t CatalogTopic, clockMs int64) {
 	old := c.Topics[t.ID]
 	allocated := t.ID != 0 && t.ID < c.counters.nextTopic
 	shrinks := old != nil && len(t.Groups) < len(old.Groups)
@@ -153,8 +154,7 @@ func (c *Catalog) putTopic(t CatalogTopic, clockMs int64) {
 		t.State = TopicOpening
 		t.Opened = min(max(t.Opened, 0), int32(len(t.Groups)))
 	}
-	c.Topics[t.ID] = &t
-	c.names.ids[t.Name] = t.ID
+	c.PutTopic(&t)
 
 	// The catalog may have buffered the offsets of an adoption, and lost only the entry that commits them.
 	c.adoptGroups(&AdoptTopic{Topic: t.ID, Adopted: t.Adopted}, c.consumersEnv(clockMs))

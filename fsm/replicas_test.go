@@ -43,6 +43,7 @@ func replicasAgree(t *testing.T, rnd *rand.Rand, done map[Kind]int) map[Verdict]
 	gen := &generator{rnd: rnd, state: a, last: make(map[TP]batchSpec), log: make(map[TP][]placedAt)}
 	only := make(map[TP]*Group)
 	counts := make(map[Verdict]int)
+	var readers followers
 	for index := uint64(1); index <= 800; index++ {
 		if rnd.Intn(20) == 0 { // an entry of Raft itself
 			continue
@@ -74,6 +75,7 @@ func replicasAgree(t *testing.T, rnd *rand.Rand, done map[Kind]int) map[Verdict]
 				}
 			}
 		}
+		readers.check(t, b)
 		if rnd.Intn(25) == 0 {
 			b = reload(t, b)
 		}

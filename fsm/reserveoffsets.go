@@ -62,6 +62,7 @@ func (g *Group) reserveOffsets(a *ReserveOffsets) (r Result) {
 		p.ReservedEnd = max(p.ReservedEnd, res.To)
 		p.GapLength = 0
 		g.noteGap(p.TP.Topic)
+		g.derived.changed.Note(p.TP)
 		r.Partitions = append(r.Partitions, p.TP)
 	}
 	return r

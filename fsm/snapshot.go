@@ -216,7 +216,10 @@ func (g *Group) decodePartitions(r *stateReader) {
 		}
 		last = p
 		withPartitions[p.TP.Topic] = struct{}{}
-		g.Partitions[p.TP] = p
+		g.addPartition(p)
+	}
+	for topic := range g.Topics {
+		g.derived.adopted += g.adoptedIn(topic)
 	}
 	if len(withPartitions) != len(g.Topics) {
 		r.Fail("%d open topics, but partitions of %d", len(g.Topics), len(withPartitions))
@@ -332,8 +335,7 @@ func (s *catalogState) catalog(r *stateReader) *Catalog {
 		if t.ID >= c.counters.nextTopic {
 			r.Fail("topic %d, but the next one is %d", t.ID, c.counters.nextTopic)
 		}
-		c.Topics[t.ID] = t
-		c.names.ids[t.Name] = t.ID
+		c.PutTopic(t)
 	}
 	for _, l := range s.Rebuilds {
 		c.Rebuilds[l.Topic] = l.Node

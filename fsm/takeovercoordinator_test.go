@@ -171,7 +171,7 @@ func (s encodedGroups) machine() *Group {
 	g := NewGroup(CatalogGroup)
 	c := g.Catalog
 	c.FeatureLevel = CoordinatorLevel
-	c.Topics[1] = &CatalogTopic{ID: 1, Name: "orders", State: TopicLive, Groups: []uint32{0}, Opened: 1}
+	c.PutTopic(&CatalogTopic{ID: 1, Name: "orders", State: TopicLive, Groups: []uint32{0}, Opened: 1})
 	if s != "" {
 		r := newReader([]byte(s))
 		c.Consumers.Read(&r.Reader, c.consumersEnv(0))

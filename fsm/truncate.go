@@ -53,6 +53,7 @@ func (g *Group) logStart(a *LogStart) Result {
 		p.LogStart = a.Offset
 		p.dropHashPointsBelow(a.Offset)
 		p.dropSpansBelow(a.Offset)
+		g.derived.changed.Note(a.TP)
 		g.SharePartitions.Fit(a.TP, p.log())
 	}
 	return Result{TP: a.TP, BaseOffset: p.LogStart}
@@ -72,6 +73,7 @@ func (g *Group) truncate(a *Truncate) Result {
 	r := p.checkTruncate(a, g.Index)
 	if r.Verdict != Rejected {
 		p.truncate(a, g.Index)
+		g.derived.changed.Note(a.TP)
 		g.SharePartitions.Fit(a.TP, p.log())
 		r.BaseOffset = p.NextOffset
 		r.Truncated = partlog.HashPoint{Offset: p.NextOffset, Hash: p.Hash, Sequence: p.Sequence}

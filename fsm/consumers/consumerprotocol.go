@@ -180,6 +180,6 @@ func (s *State) updateMembers(env Env, a *UpdateMembers) Result {
 	g.Generation = nil
 	g.Members = next
 	g.LastMemberMs = env.ClockMs
-	s.Groups[a.Group] = g
+	s.putGroup(a.Group, g)
 	return Result{}
 }

@@ -26,12 +26,14 @@ type State struct {
 	// LastStaged is the sequence number of the newest staged offset.
 	LastStaged uint64
 	staged     map[string]map[partlog.TP][]*stagedOffset // by consumer group, in the order of staging
+
+	index index
 }
 
 // New returns a state without consumer groups.
 func New() *State {
 	return &State{Groups: make(map[string]*Group), Configs: make(map[string]map[string]string),
-		Deleted: make(map[OffsetKey]int64), staged: make(map[string]map[partlog.TP][]*stagedOffset)}
+		Deleted: make(map[OffsetKey]int64), staged: make(map[string]map[partlog.TP][]*stagedOffset), index: newIndex()}
 }
 
 // Catalog is what consumer groups ask of the rest of the catalog.
@@ -128,7 +130,7 @@ func (s *State) Size() (n int) {
 
 // Memory estimates the bytes on the heap. It visits every committed offset.
 func (s *State) Memory() int {
-	n := s.Size()
+	n := s.Size() + s.index.memory()
 	for _, g := range s.Groups {
 		n += (offsetMemory - offsetBytes) * len(g.Offsets)
 	}

@@ -78,7 +78,7 @@ type deleting struct {
 }
 
 func (s *State) deleteOffset(env Env, group string, tp partlog.TP) {
-	delete(s.Groups[group].Offsets, tp)
+	s.removeOffset(group, tp)
 	if env.Deletions && s.deleting.bytes <= MaxDeletionsBytes {
 		k := OffsetKey{group, env.TopicName(tp.Topic), tp.Partition}
 		s.deleting = deleting{append(s.deleting.keys, k), s.deleting.bytes + k.Bytes()}
@@ -91,7 +91,7 @@ func (s *State) drop(env Env, group string) {
 	if env.Deletions && s.Shared(group) == nil {
 		s.remember(OffsetKey{Group: group}, env.ClockMs)
 	}
-	delete(s.Groups, group)
+	s.removeGroup(group)
 }
 
 // endDeletions records a command's deletions at its end, so that the result does not depend on map iteration order. If they

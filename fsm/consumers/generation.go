@@ -113,7 +113,7 @@ func (s *State) beginGeneration(env Env, a *BeginGeneration) Result {
 	g.Members = nil
 	g.Generation = &Generation{Number: a.Number, Size: len(a.Roster.Members), roster: bytes.Clone(a.encoded)}
 	g.LastMemberMs = env.ClockMs
-	s.Groups[a.Group] = g
+	s.putGroup(a.Group, g)
 	return Result{}
 }
 

@@ -8,11 +8,14 @@ import (
 
 // MoveTopic gives a new topic id all committed offsets, staged offsets and share groups of another.
 func (s *State) MoveTopic(from, to uint64) {
-	for _, g := range s.Groups {
-		for _, tp := range partitionsOf(g.Offsets, from) {
-			g.Offsets[partlog.TP{Topic: to, Partition: tp.Partition}] = g.Offsets[tp]
-			delete(g.Offsets, tp)
+	for _, name := range s.GroupsOfTopic(from) {
+		offsets := s.Groups[name].Offsets
+		for _, tp := range partitionsOf(offsets, from) {
+			s.storeOffset(name, partlog.TP{Topic: to, Partition: tp.Partition}, offsets[tp])
+			s.removeOffset(name, tp)
 		}
+	}
+	for _, g := range s.index.withoutOffsets {
 		if shared := g.Shared[from]; shared != nil {
 			g.Shared[to] = shared
 			delete(g.Shared, from)

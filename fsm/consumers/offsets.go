@@ -157,15 +157,6 @@ func (env Env) checkOffset(o *OffsetToCommit) int16 {
 	return 0
 }
 
-func (s *State) storeOffset(group string, tp partlog.TP, o CommittedOffset) {
-	g := s.Groups[group]
-	if g == nil {
-		g = &Group{Offsets: make(map[partlog.TP]CommittedOffset)}
-		s.Groups[group] = g
-	}
-	g.Offsets[tp] = o
-}
-
 func metadataTooLarge(s string) bool {
 	if len(s) <= MaxOffsetMetadata {
 		return false
@@ -252,14 +243,15 @@ func (s *State) expireOffsets(env Env, a *ExpireOffsets) Result {
 // DeleteTopic deletes all committed and staged offsets of a topic with that many partitions.
 func (s *State) DeleteTopic(env Env, topic uint64, partitions int) {
 	s.dropStagedOfTopic(topic)
-	for name, g := range s.Groups {
-		for _, tp := range g.offsetsIn(topic, partitions) {
+	for _, name := range s.GroupsOfTopic(topic) {
+		for _, tp := range s.Groups[name].offsetsIn(topic, partitions) {
 			s.deleteOffset(env, name, tp)
 		}
+	}
+	// This also drops empty groups that never had the topic. Stored logs must replay with the same result.
+	for name, g := range s.index.withoutOffsets {
 		delete(g.Shared, topic)
-		if len(g.Offsets) == 0 {
-			s.dropIfEmpty(env, name)
-		}
+		s.dropIfEmpty(env, name)
 	}
 	s.endDeletions(env)
 }

@@ -150,7 +150,7 @@ func (s *State) Read(r *codec.Reader, env Env) {
 			r.Fail("a consumer group without offsets")
 		}
 		last = name
-		s.Groups[name] = g
+		s.addDecoded(name, g)
 	}
 }
 

@@ -22,6 +22,7 @@ func (s *State) Recover(env Env, resume func(tp partlog.TP, offset int64) int64)
 		}
 		g.removeMembers()
 	}
+	s.index.changed.Reset()
 }
 
 func (g *Group) moveOffsets(resume func(partlog.TP, int64) int64) {

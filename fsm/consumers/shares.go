@@ -73,7 +73,7 @@ func (s *State) SharePartitionsFit(c Catalog, group string, topics []uint64) boo
 	if n == 0 {
 		return true
 	}
-	for name, g := range s.Groups {
+	for name, g := range s.index.withoutOffsets {
 		for id := range g.Shared {
 			n += weight(name, id)
 		}
@@ -108,8 +108,8 @@ func (s *State) shareGroup(env Env, name string) (*Group, Result) {
 	case name == "" || len(name) > MaxGroupID:
 		return nil, rejected(kerr.InvalidGroupID.Code, "the name of a share group has 1 to %d bytes", MaxGroupID)
 	case !s.Has(name):
-		s.Groups[name] = &Group{Offsets: make(map[partlog.TP]CommittedOffset), Shared: make(SharedTopics),
-			Members: &ModernMembers{GroupMetadata: GroupMetadata{GroupEpoch: 1, AssignmentEpoch: 1}, members: make(map[string]encodedMember)}}
+		s.putGroup(name, &Group{Offsets: make(map[partlog.TP]CommittedOffset), Shared: make(SharedTopics),
+			Members: &ModernMembers{GroupMetadata: GroupMetadata{GroupEpoch: 1, AssignmentEpoch: 1}, members: make(map[string]encodedMember)}})
 	case s.Shared(name) == nil:
 		return nil, otherType()
 	}

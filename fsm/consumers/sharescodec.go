@@ -21,7 +21,7 @@ import (
 // ShareGroups returns the topics of each share group.
 func (s *State) ShareGroups() map[string]SharedTopics {
 	all := make(map[string]SharedTopics)
-	for name, g := range s.Groups {
+	for name, g := range s.index.withoutOffsets {
 		if g.Shared != nil {
 			all[name] = g.Shared
 		}

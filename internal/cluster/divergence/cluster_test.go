@@ -168,7 +168,7 @@ func TestWronglyDeletedTopicComesBack(t *testing.T) {
 		c.spoil(3, fsm.CatalogGroup, func(s *fsm.Group) {
 			deleted := *s.Catalog.Topics[1]
 			deleted.State = fsm.TopicDeleting
-			s.Catalog.Topics[1] = &deleted
+			s.Catalog.PutTopic(&deleted)
 			s.Catalog.Version++
 		})
 		c.Sees(c.Members[3], "no topic", func(p *monitor.Published) bool { return p.View.Topics.Named("t") == nil })

@@ -17,7 +17,7 @@ func editTopic(edit func(*fsm.CatalogTopic)) func(*fsm.Group) {
 	return func(s *fsm.Group) {
 		edited := *s.Catalog.Topics[partition.Topic]
 		edit(&edited)
-		s.Catalog.Topics[edited.ID] = &edited
+		s.Catalog.PutTopic(&edited)
 		s.Catalog.Version = s.Index + 1
 	}
 }
@@ -57,10 +57,10 @@ func TestWaitingChangesDelayNoOtherTopic(t *testing.T) {
 		}
 		c.Stop(3)
 		c.spoil(1, fsm.CatalogGroup, func(s *fsm.Group) {
-			for id, topic := range s.Catalog.Topics {
+			for _, topic := range s.Catalog.Topics {
 				deleting := *topic
 				deleting.State = fsm.TopicDeleting
-				s.Catalog.Topics[id] = &deleting
+				s.Catalog.PutTopic(&deleting)
 			}
 		})
 

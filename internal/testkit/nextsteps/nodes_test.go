@@ -170,7 +170,7 @@ func deleteOnTheLeaderAlone(s *site) {
 	s.Members[1].Node.Catalog().Read(func(state *fsm.Group) {
 		deleting := *state.Catalog.Topics[s.topic.ID]
 		deleting.State = fsm.TopicDeleting
-		state.Catalog.Topics[deleting.ID] = &deleting
+		state.Catalog.PutTopic(&deleting)
 	})
 	if err := s.Members[1].Node.Catalog().Advance(s.Ctx()); err != nil {
 		s.T.Fatal(err)
