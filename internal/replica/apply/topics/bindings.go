@@ -1,11 +1,11 @@
 package topics
 
 import (
-	"cmp"
 	"encoding/hex"
 	"fmt"
 	"slices"
 
+	"lockstep/fsm/changes"
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/apply/store"
 )
@@ -47,6 +47,17 @@ type storedBindings struct {
 	*store.Table[uint64, Binding]
 	notesOf func(topic uint64, b Binding) map[int32]ReplicaNotes // Config.Notes
 	pruned  prunedBindings
+}
+
+// bindingIndex is derived from the stored bindings. The keeper's mu guards it.
+type bindingIndex struct {
+	withUUID []uint64                 // the live bindings that have a broker topic id, sorted
+	uuids    map[[16]byte]int         // number of bindings per broker topic id, including Gone ones
+	changed  *changes.Journal[uint64] // see ChangedSettings
+}
+
+func newBindingIndex() bindingIndex {
+	return bindingIndex{uuids: make(map[[16]byte]int), changed: changes.New[uint64]()}
 }
 
 // maxFormer bounds Binding.Former.
@@ -105,21 +116,28 @@ func (k *Keeper) bind(id uint64, b Binding) error {
 // goroutine knows k yet.
 func (k *Keeper) index(id uint64, b Binding) {
 	for _, uuid := range b.uuids() {
-		k.uuids[uuid]++
+		k.derived.uuids[uuid]++
 	}
 	o := k.owner(b.Name, id)
-	if !b.Gone {
-		k.live[id] = b
-		o.live = append(o.live, id)
+	if b.Gone {
+		return
+	}
+
+	k.live[id] = b
+	o.live = append(o.live, id)
+	k.derived.changed.Note(id)
+	k.catalog.unlisted[id] = true
+	if at, found := slices.BinarySearch(k.derived.withUUID, id); !found && b.UUID != [16]byte{} {
+		k.derived.withUUID = slices.Insert(k.derived.withUUID, at, id)
 	}
 }
 
 // unindex is the inverse of index. k.mu is held.
 func (k *Keeper) unindex(id uint64, b Binding) {
 	for _, uuid := range b.uuids() {
-		k.uuids[uuid]--
-		if k.uuids[uuid] == 0 {
-			delete(k.uuids, uuid)
+		k.derived.uuids[uuid]--
+		if k.derived.uuids[uuid] == 0 {
+			delete(k.derived.uuids, uuid)
 		}
 	}
 	if b.Gone {
@@ -129,6 +147,11 @@ func (k *Keeper) unindex(id uint64, b Binding) {
 	o := k.names[b.Name]
 	o.live = slices.DeleteFunc(o.live, func(other uint64) bool { return other == id })
 	delete(k.live, id)
+	k.derived.changed.Note(id)
+	delete(k.catalog.unlisted, id)
+	if at, found := slices.BinarySearch(k.derived.withUUID, id); found {
+		k.derived.withUUID = slices.Delete(k.derived.withUUID, at, at+1)
+	}
 }
 
 // Bound is a topic of the catalog with its id on the broker.
@@ -142,13 +165,9 @@ type Bound struct {
 func (k *Keeper) BoundTopics(limit int) (out []Bound) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for id, b := range k.live {
-		if b.UUID == [16]byte{} || len(out) == limit && id < out[limit-1].ID {
-			continue
-		}
-		at, _ := slices.BinarySearchFunc(out, id, func(t Bound, id uint64) int { return cmp.Compare(id, t.ID) })
-		out = slices.Insert(out, at, Bound{id, b.Name, hex.EncodeToString(b.UUID[:])})
-		out = out[:min(limit, len(out))]
+	for _, id := range slices.Backward(k.derived.withUUID[max(0, len(k.derived.withUUID)-limit):]) {
+		b := k.live[id]
+		out = append(out, Bound{id, b.Name, hex.EncodeToString(b.UUID[:])})
 	}
 	return out
 }
@@ -159,7 +178,7 @@ func (k *Keeper) IsBound(info broker.TopicInfo) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if info.UUID != [16]byte{} {
-		return k.uuids[info.UUID] > 0
+		return k.derived.uuids[info.UUID] > 0
 	}
 	o := k.names[info.Name]
 	return o != nil && slices.ContainsFunc(o.live, func(id uint64) bool { return k.live[id].UUID == info.UUID })

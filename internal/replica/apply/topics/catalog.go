@@ -3,8 +3,11 @@ package topics
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 
 	"lockstep/fsm"
+	"lockstep/fsm/changes"
 	"lockstep/internal/replica/repair"
 )
 
@@ -12,10 +15,16 @@ import (
 type catalogProgress struct {
 	partitions map[uint64]int32           // partition counts that CreateCatalogTopics has handled
 	deleting   map[uint64]context.Context // deletions that RemoveDeleted has begun, with the context that cancels each
+
+	// unlisted has the live bindings that RemoveNewlyDeleted has not found in the catalog. For the others, the catalog's journal
+	// reports the deletion.
+	unlisted map[uint64]bool
+
+	created, removed changes.Cursor // of CreateCatalogTopics and RemoveNewlyDeleted
 }
 
 func newCatalogProgress() catalogProgress {
-	return catalogProgress{partitions: make(map[uint64]int32), deleting: make(map[uint64]context.Context)}
+	return catalogProgress{partitions: make(map[uint64]int32), deleting: make(map[uint64]context.Context), unlisted: make(map[uint64]bool)}
 }
 
 // CreateCatalogTopics creates every catalog topic on the broker if Raft groups are placed on subsets of the nodes, even topics
@@ -25,9 +34,17 @@ func (k *Keeper) CreateCatalogTopics(c *fsm.Catalog) {
 	if len(c.Placements) == 0 {
 		return
 	}
+	k.mu.Lock()
+	ids, complete := c.ChangedTopics(&k.catalog.created)
+	k.mu.Unlock()
+	if !complete {
+		ids = slices.Collect(maps.Keys(c.Topics))
+	}
+
 	var todo []*fsm.Open
-	for _, ct := range c.Topics {
-		if ct.State == fsm.TopicDeleting || ct.Opened == 0 {
+	for _, id := range ids {
+		ct := c.Topics[id]
+		if ct == nil || ct.State == fsm.TopicDeleting || ct.Opened == 0 {
 			continue
 		}
 		if b, _ := k.bound.Get(ct.ID); b.Gone { // the catalog lags; nothing would delete the topic again

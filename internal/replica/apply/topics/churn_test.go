@@ -18,7 +18,7 @@ func catalogWith(ids ...uint64) *fsm.Catalog {
 	c := fsm.NewGroup(fsm.CatalogGroup).Catalog
 	c.Placements = map[uint32]*fsm.Placement{0: {}}
 	for _, id := range ids {
-		c.Topics[id] = &fsm.CatalogTopic{ID: id, Name: fmt.Sprint("t", id), Groups: make([]uint32, 1), Opened: 1}
+		c.PutTopic(&fsm.CatalogTopic{ID: id, Name: fmt.Sprint("t", id), Groups: make([]uint32, 1), Opened: 1})
 	}
 	return c
 }
@@ -161,7 +161,7 @@ func TestOldestDeletedTopicsArePruned(t *testing.T) {
 
 	for _, k := range []*Keeper{running, restarted} {
 		ranges, _ := k.bound.pruned.ranges.Get(0)
-		if got := []int{k.bound.Len(), len(k.names), len(k.uuids), len(ranges)}; slices.Max(got) != 2 || !k.HadTopic("t1") {
+		if got := []int{k.bound.Len(), len(k.names), len(k.derived.uuids), len(ranges)}; slices.Max(got) != 2 || !k.HadTopic("t1") {
 			t.Errorf("%v entries; the last deleted name is known: %t", got, k.HadTopic("t1"))
 		}
 		if _, bound := k.Binding(4); bound {

@@ -215,6 +215,7 @@ func (k *Keeper) SetDefaults(own, all map[string]string) {
 // reconfigureAll sends all topics' configs again after the defaults changed. k.mu is held.
 func (k *Keeper) reconfigureAll() {
 	k.defaults.number++
+	k.derived.changed.Reset()
 	k.configs.noteChange()
 	for id := range k.want {
 		k.reconfigure(id)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
+	"maps"
 	"slices"
 
 	"lockstep/fsm"
@@ -60,20 +62,48 @@ func (k *Keeper) forget(id uint64) {
 }
 
 // RemoveDeleted deletes the broker's topics that the catalog has deleted. A leader's snapshot may have made this node skip the
-// entries that deleted them. The reader of the catalog's Raft log calls it.
+// entries that deleted them. It visits every topic. The reader of the catalog's Raft log calls it.
 func (k *Keeper) RemoveDeleted(r LogReader, wasDeleted func(topic uint64) bool) {
-	var gone []*fsm.Close
 	k.mu.Lock()
-	for id, b := range k.live {
+	gone := k.beginDeletions(r, maps.Keys(k.live), wasDeleted)
+	k.mu.Unlock()
+	k.removeAll(r, gone)
+}
+
+// RemoveNewlyDeleted has the effect of RemoveDeleted, but visits only the topics that have changed since its last call.
+func (k *Keeper) RemoveNewlyDeleted(r LogReader, c *fsm.Catalog) {
+	k.mu.Lock()
+	ids, complete := c.ChangedTopics(&k.catalog.removed)
+	if !complete {
+		ids = slices.Collect(maps.Keys(k.live))
+	}
+	unlisted := make(map[uint64]bool)
+	for _, id := range slices.AppendSeq(ids, maps.Keys(k.catalog.unlisted)) {
+		if _, isLive := k.live[id]; isLive && c.Topics[id] == nil {
+			unlisted[id] = true
+		}
+	}
+	k.catalog.unlisted = unlisted
+	gone := k.beginDeletions(r, maps.Keys(unlisted), c.WasDeleted)
+	k.mu.Unlock()
+	k.removeAll(r, gone)
+}
+
+// beginDeletions returns those of some live topics that were deleted, and whose deletion is not under way yet. k.mu is held.
+func (k *Keeper) beginDeletions(r LogReader, ids iter.Seq[uint64], wasDeleted func(topic uint64) bool) (gone []*fsm.Close) {
+	for id := range ids {
 		if !wasDeleted(id) {
 			continue
 		}
 		if begun := k.catalog.deleting[id]; begun == nil || begun.Err() != nil {
 			k.catalog.deleting[id] = r.Context
-			gone = append(gone, &fsm.Close{Topic: id, Name: b.Name})
+			gone = append(gone, &fsm.Close{Topic: id, Name: k.live[id].Name})
 		}
 	}
-	k.mu.Unlock()
+	return gone
+}
+
+func (k *Keeper) removeAll(r LogReader, gone []*fsm.Close) {
 	for _, c := range gone {
 		k.Remove(r, c, func() {})
 	}

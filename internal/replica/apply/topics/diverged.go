@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"lockstep/fsm"
+	"lockstep/fsm/changes"
 	"lockstep/internal/broker"
 )
 
@@ -83,6 +84,7 @@ func (lk *Locked) Unbind(ctx context.Context) error {
 	k.unindex(id, lk.binding)
 	k.forget(id)
 	delete(k.want, id)
+	k.catalog.created = changes.Cursor{}                                // CreateCatalogTopics may have supplied the topic, and must do so again
 	lk.owner.newest = slices.Max(append([]uint64{0}, lk.owner.live...)) // the right topic of that name may have a lower id
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"lockstep/fsm/changes"
 	"lockstep/internal/broker"
 	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/sys/stall"
@@ -114,6 +115,14 @@ func (k *Keeper) OwnSettings(id uint64, config map[string]string) (uuid [16]byte
 		return binding.UUID, nil, exists
 	}
 	return binding.UUID, k.defaults.ownSettings(config), exists
+}
+
+// ChangedSettings returns the topics whose binding has been stored again since a cursor, so that OwnSettings may differ. That includes
+// every topic that was created again on the broker. After a change of the defaults, complete is false. See changes.Journal.Since.
+func (k *Keeper) ChangedSettings(seen *changes.Cursor) (ids []uint64, complete bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.derived.changed.Since(seen)
 }
 
 // ownSettings returns a topic's settings, and the cluster's defaults where the broker's differ.

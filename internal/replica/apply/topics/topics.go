@@ -11,6 +11,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -80,7 +82,7 @@ type Keeper struct {
 	names     map[string]*nameOwner
 	permits   map[uint64]*topicPermits
 	live      map[uint64]Binding // the bindings that are not Gone
-	uuids     map[[16]byte]int   // number of bindings per broker topic id, including Gone ones
+	derived   bindingIndex
 	defaults  brokerDefaults
 	compacted map[uint64]*atomic.Bool // topics whose log may have offset gaps; see compaction.go
 
@@ -95,7 +97,7 @@ func New(cfg Config) *Keeper {
 		defaults: brokerDefaults{awaited: cfg.AwaitDefaults},
 		permits:  make(map[uint64]*topicPermits), catalog: newCatalogProgress(), closed: make(map[uint64]bool),
 		want: make(map[uint64]*fsm.Open), names: make(map[string]*nameOwner), compacted: make(map[uint64]*atomic.Bool),
-		live: make(map[uint64]Binding), gaps: gapMarks{onlyLost: make(map[uint64]bool)}, uuids: make(map[[16]byte]int),
+		live: make(map[uint64]Binding), derived: newBindingIndex(), gaps: gapMarks{onlyLost: make(map[uint64]bool)},
 		configs: configProgress{seen: make(map[uint64]seenConfig), sending: make(map[uint64]bool), handedBack: make(map[uint64]*appendBlock),
 			freeing: make(map[uint64]*appendBlock)}}
 }
@@ -114,7 +116,9 @@ func (k *Keeper) Open(ctx context.Context, file *store.File) (err error) {
 	if pruned.ranges, err = store.OpenTable[uint64](file, "pruned", store.JSON[idRanges]()); err != nil {
 		return err
 	}
-	for id, b := range k.bound.All() {
+	all := maps.Collect(k.bound.All())
+	for _, id := range slices.Sorted(maps.Keys(all)) { // in this order, index only appends to withUUID
+		b := all[id]
 		pruned.lastDeletion.Store(max(pruned.lastDeletion.Load(), b.Deletion))
 		k.index(id, b)
 	}
