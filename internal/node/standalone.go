@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/fsm/changes"
 	"lockstep/internal/adopt/leaving"
 	"lockstep/internal/adopt/standalone"
 	"lockstep/internal/broker"
@@ -49,6 +50,10 @@ func (k keptNode) Defaults() map[string]string { return k.n.topics.State().Merge
 func (k keptNode) Replica(topic uint64, config map[string]string) (standalone.Replica, bool) {
 	uuid, own, exists := k.n.replicas.topics.OwnSettings(topic, config)
 	return standalone.Replica{UUID: uuid, Config: own}, exists
+}
+
+func (k keptNode) ChangedReplicas(seen *changes.Cursor) ([]uint64, bool) {
+	return k.n.replicas.topics.ChangedSettings(seen)
 }
 
 func (k keptNode) Served(tp fsm.TP) (end int64, serves bool) { return k.n.applier.Served(tp) }

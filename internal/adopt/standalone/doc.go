@@ -9,14 +9,15 @@
 // # Timing
 //
 // The groups are divided into shards by their names, and the shards take turns. Each group is thus written at most once in a period,
-// however often it commits, and the broker gets an even load. A shard is written a moment after it was read. By then the broker
-// normally has the records and transaction markers that were committed before those offsets. An offset that is still beyond the
-// broker's log is lowered to the log's end, and written again in the next period.
+// however often it commits, and the broker gets an even load. A turn reads only the groups that have changed or whose copy is not
+// complete. A shard is written a moment after it was read. By then the broker normally has the records and transaction markers that
+// were committed before those offsets. An offset that is still beyond the broker's log is lowered to the log's end, and written again
+// in the next period.
 //
 // # Checks
 //
 // A broker may lose offsets without a restart, so each group is read back: after its first commit, when its partitions change, when
-// any topic or replica has changed, and every few minutes. The last two kinds share a budget for each turn. A commit never waits for
+// one of its topics has changed, and every few minutes. The last two kinds share a budget for each turn. A commit never waits for
 // a check or a deletion. A group whose copy is not current is named in status, and in the State.
 //
 // # Expiry

@@ -16,16 +16,17 @@ import (
 // groupCopy is what the Keeper knows about a group on the broker. It has digests, so that the offsets are not in memory twice.
 type groupCopy struct {
 	protocol string
+	isShare  bool // in the catalog, at its last turn
 	// aliases are the catalog's names for the group that are not UTF-8. Releases up to 1.5.0 stored such names.
 	aliases []string
 
 	// digests are those of the last commit, which was at the time written. That is zero if there was none, or if it has failed.
 	digests digests
 	written time.Time
-	// checked is when the broker's offsets were read back and found right, and topics is Node.TopicsVersion from before. checked is
-	// zero again after a failure.
+	// checked is when the broker's offsets were read back and found right. It is zero again after a failure.
 	checked time.Time
-	topics  uint64
+	// topicChanged says that one of the group's topics may have changed since then.
+	topicChanged bool
 	// hasOthers says that the broker then had offsets for partitions that this node did not serve.
 	hasOthers bool
 
@@ -45,8 +46,17 @@ func (c *groupCopy) isPaused() bool {
 
 // mayHaveChanged reports whether the group is to be read back when there is time. A broker deletes offsets with their topic, as in a
 // rebuild, and when they expire. An operator may change them too.
-func (c *groupCopy) mayHaveChanged(topics uint64) bool {
-	return c.topics != topics || time.Since(c.checked) >= checkEvery
+func (c *groupCopy) mayHaveChanged() bool {
+	return c.topicChanged || time.Since(c.checked) >= checkEvery
+}
+
+// nextLook returns when a group that does not change is to be read back or committed again.
+func (c *groupCopy) nextLook(refreshAfter time.Duration) time.Time {
+	check := c.checked.Add(checkEvery)
+	if refresh := c.written.Add(refreshAfter); refresh.Before(check) {
+		return refresh
+	}
+	return check
 }
 
 type digests struct{ partitions, offsets uint64 }

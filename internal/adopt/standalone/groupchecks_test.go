@@ -77,7 +77,7 @@ func TestChecksHaveABudgetAndReachEveryGroup(t *testing.T) {
 		r.pass(2 * promised)
 
 		before := r.requests[kmsg.OffsetFetch].Load()
-		r.change(func(*fsm.Catalog) { r.version++ })
+		r.change(func(*fsm.Catalog) { r.replicas.Note(1) })
 		r.pass(period)
 		if n := r.requests[kmsg.OffsetFetch].Load() - before; n > (shards+1)*checkedGroups {
 			r.t.Errorf("%d groups were read in one period", n)
@@ -209,7 +209,7 @@ func TestAGroupMayBeLargerThanABatch(t *testing.T) {
 			r.t.Errorf("the broker has %d offsets: %v", len(has["t"]), err)
 		}
 
-		r.change(func(c *fsm.Catalog) { delete(c.Consumers.Groups, name) })
+		r.deleteGroup(name)
 		r.expectSoon()
 	})
 }
@@ -233,7 +233,7 @@ func TestAStreamsGroupOfTheBrokerIsKept(t *testing.T) {
 			r.t.Errorf("Flush names %q, and the state has %v: %v", f.Streams, noted, err)
 		}
 
-		r.change(func(c *fsm.Catalog) { delete(c.Consumers.Groups, "old") })
+		r.deleteGroup("old")
 		r.expectSoon()
 		if n := r.requests[kmsg.DeleteGroups].Load(); n > 0 {
 			r.t.Errorf("%d groups were deleted", n)
@@ -261,12 +261,12 @@ func TestGroupWithoutOffsetsIsNotReadInEveryTurn(t *testing.T) {
 			return false
 		})
 		r.serve(1, r.createTopic("t"), nil)
-		r.change(func(c *fsm.Catalog) { c.Consumers.Groups["idle"] = new(consumers.Group) })
+		r.apply(&consumers.BeginGeneration{Group: "idle", Number: 1})
 		r.pass(2 * period)
 
 		before := reads.Load()
-		for range 5 {
-			r.change(func(*fsm.Catalog) {}) // any entry gives the groups their turn
+		for n := range int32(5) {
+			r.apply(&consumers.BeginGeneration{Group: "idle", Number: 2 + n}) // this gives the group a turn
 			r.pass(period)
 		}
 		if again := reads.Load() - before; again > 0 {

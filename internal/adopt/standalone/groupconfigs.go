@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/fsm/changes"
 	"lockstep/fsm/consumers"
 	"lockstep/internal/broker"
 	"lockstep/internal/sys/stall"
@@ -27,6 +28,9 @@ type configsCopy struct {
 	sent        map[string]map[string]string
 	unsupported []string
 
+	seen       changes.Cursor
+	otherTypes map[string]bool // the catalog's share groups and streams groups
+
 	checked time.Time
 	err     error
 }
@@ -43,10 +47,9 @@ func (c *configsCopy) write(ctx context.Context, node Node, b configBroker) {
 		want[name] = nil
 	}
 	node.ReadCatalog(func(g *fsm.Group) {
-		for name, group := range g.Catalog.Consumers.Groups {
-			if group.UpdateType() != consumers.ConsumerGroupUpdate {
-				want[kafkawire.AsText(name)] = nil
-			}
+		c.followTypes(g.Catalog.Consumers)
+		for name := range c.otherTypes {
+			want[kafkawire.AsText(name)] = nil
 		}
 		for name, config := range g.Catalog.Consumers.Configs {
 			want[kafkawire.AsText(name)] = config
@@ -67,6 +70,19 @@ func (c *configsCopy) write(ctx context.Context, node Node, b configBroker) {
 	for name, config := range want {
 		c.err = cmp.Or(c.err, c.replace(ctx, b, name, config))
 		stall.Progress(ctx)
+	}
+}
+
+func (c *configsCopy) followTypes(s *consumers.State) {
+	names, complete := changedGroups(s, &c.seen)
+	if !complete {
+		c.otherTypes = make(map[string]bool)
+	}
+	for _, name := range names {
+		delete(c.otherTypes, name)
+		if g := s.Groups[name]; g != nil && g.UpdateType() != consumers.ConsumerGroupUpdate {
+			c.otherTypes[name] = true
+		}
 	}
 }
 

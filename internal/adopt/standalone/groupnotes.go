@@ -66,7 +66,7 @@ func (c *groupsCopy) mustBeConverted(g *group) bool {
 
 // addRows adds the records of groups that differ from the broker's rows. A record of an earlier run stays until every group has had
 // a turn.
-func (c *groupsCopy) addRows(rows, changes map[string][]byte) {
+func (c *groupsCopy) addRows(s *stateCopy, changes map[string][]byte) {
 	want := make(map[string][]byte)
 	complete := true
 	for i := range c.shards {
@@ -77,12 +77,12 @@ func (c *groupsCopy) addRows(rows, changes map[string][]byte) {
 	}
 
 	for key, value := range want {
-		if !slices.Equal(value, rows[key]) {
+		if !slices.Equal(value, s.rows[key]) {
 			changes[key] = value
 		}
 	}
-	for key := range rows {
-		if complete && strings.HasPrefix(key, groupPrefix) && want[key] == nil {
+	for key := range s.groupKeys {
+		if complete && want[key] == nil {
 			changes[key] = nil
 		}
 	}

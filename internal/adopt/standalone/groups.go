@@ -13,11 +13,11 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/fsm/changes"
 	"lockstep/internal/broker"
 	"lockstep/internal/kafkaconfig/synonyms"
 	"lockstep/internal/sys/stall"
 	"lockstep/internal/sys/watch"
-	"lockstep/kafkawire"
 )
 
 const (
@@ -31,7 +31,7 @@ const (
 	groupsPerRead = 64
 	// retryAfter is the pause after the broker has refused a group for good, as it does without a permission.
 	retryAfter = time.Minute
-	// checkEvery is how often a group is read back while no topic or replica changes.
+	// checkEvery is how often a group is read back while none of its topics changes.
 	checkEvery = 5 * time.Minute
 	// A turn reads back at most this many groups and offsets of which nothing is known to have changed. The others wait for the next.
 	checkedGroups  = 100
@@ -52,29 +52,19 @@ var allShards = func() (all []int) {
 // groupsCopy has the groups that the broker has or is to have.
 type groupsCopy struct {
 	shards   [shards]shard
-	replicas *replicas // nil before the first turn
+	replicas *replicas
+	seen     changes.Cursor // of the catalog's groups
+	version  uint64         // Node.TopicsVersion at the last turn
 	// refreshAfter is the age at which an unchanged offset is committed again.
 	refreshAfter time.Duration
 	// convertsToStreams is the result of broker.Admin.ConvertsToStreamsGroups.
 	convertsToStreams bool
 }
 
-type shard struct {
-	groups map[string]*groupCopy
-	due    time.Time
-	// read is the version that the shard was last read at. Until settledUntil, it needs no look unless that has changed.
-	read         version
-	settledUntil time.Time
-	// notes has the groups that need an operator's attention, by name. It is nil before the shard's first turn.
-	notes map[string]groupNote
-}
-
-type version struct{ catalog, topics uint64 }
-
-func loadGroups(ctx context.Context, b *broker.Admin) (groupsCopy, error) {
-	c := groupsCopy{refreshAfter: offsetsRetention(ctx, b) / 4}
+func loadGroups(ctx context.Context, node Node, b *broker.Admin) (groupsCopy, error) {
+	c := groupsCopy{replicas: newReplicas(node), refreshAfter: offsetsRetention(ctx, b) / 4}
 	for i := range c.shards {
-		c.shards[i] = shard{groups: make(map[string]*groupCopy), due: time.Now().Add(time.Duration(i) * turnEvery)}
+		c.shards[i] = newShard(time.Now().Add(time.Duration(i) * turnEvery))
 	}
 
 	var err error
@@ -98,24 +88,9 @@ func offsetsRetention(ctx context.Context, b *broker.Admin) time.Duration {
 	return time.Duration(min(minutes, int64(defaultRetention/time.Minute))) * time.Minute
 }
 
-func shardOf(group string) int { return int(maphash.String(seed, group) % shards) }
-
-// add makes sure that a group of the catalog gets its turns.
-func (s *shard) add(onBroker, name string) {
-	c := s.groups[onBroker]
-	if c == nil {
-		c = new(groupCopy)
-		s.groups[onBroker] = c
-	}
-	if name != onBroker && !slices.Contains(c.aliases, name) {
-		c.aliases = append(c.aliases, name)
-	}
-}
-
 // writeDueGroups gives their turn to the shards whose time has come, and reports whether the broker was changed.
 func (k *Keeper) writeDueGroups(ctx context.Context) (changed bool) {
 	now := time.Now()
-	current := k.version()
 	var due []int
 	for i := range k.copy.groups.shards {
 		s := &k.copy.groups.shards[i]
@@ -123,32 +98,24 @@ func (k *Keeper) writeDueGroups(ctx context.Context) (changed bool) {
 			continue
 		}
 		s.due = s.due.Add((now.Sub(s.due)/period + 1) * period) // a late shard keeps its place among the others
-		if s.read != current || now.After(s.settledUntil) {
-			due = append(due, i)
-		}
+		due = append(due, i)
 	}
 
 	if len(due) == 0 {
 		return false
 	}
-	groups := k.readShards(due, current)
+	groups := k.readShards(due)
 	if len(groups) > 0 && !watch.Pause(ctx, settleFor) {
 		return false
 	}
 	k.plan(groups)
-	addChecks(groups, k.copy.groups.replicas.version)
+	addChecks(groups)
 	return k.writeShards(ctx, due, groups, spreadOver)
-}
-
-func (k *Keeper) version() version {
-	v := version{topics: k.node.TopicsVersion()}
-	k.node.ReadCatalog(func(g *fsm.Group) { v.catalog = g.Index })
-	return v
 }
 
 // writeAllGroups is for a copy that has just been loaded, so it commits every group, and then reads it back.
 func (k *Keeper) writeAllGroups(ctx context.Context) (f Flushed, err error) {
-	groups := k.readShards(allShards, k.version())
+	groups := k.readShards(allShards)
 	k.plan(groups)
 	k.writeShards(ctx, allShards, groups, 0)
 
@@ -184,25 +151,15 @@ func (k *Keeper) writeAllGroups(ctx context.Context) (f Flushed, err error) {
 	return f, nil
 }
 
-// readShards returns the groups of some shards: those of the cluster, and those that only the broker has.
-func (k *Keeper) readShards(due []int, current version) (groups []*group) {
+// readShards returns the groups of some shards that need a turn: those of the cluster, and those that only the broker has.
+func (k *Keeper) readShards(due []int) (groups []*group) {
 	c := &k.copy.groups
-	if c.replicas == nil || c.replicas.version != current.topics {
-		c.replicas = readReplicas(k.node, current.topics)
-	}
-	k.node.ReadCatalog(func(g *fsm.Group) {
-		for name := range g.Catalog.Consumers.Groups {
-			onBroker := kafkawire.AsText(name)
-			if i := shardOf(onBroker); slices.Contains(due, i) {
-				c.shards[i].add(onBroker, name)
-			}
-		}
-	})
+	c.follow(k.node)
 
 	for _, i := range due {
 		s := &c.shards[i]
-		s.read = current
-		for names := range slices.Chunk(slices.Collect(maps.Keys(s.groups)), groupsPerRead) {
+		s.addOverdue(c.refreshAfter)
+		for names := range slices.Chunk(slices.Collect(maps.Keys(s.unsettled)), groupsPerRead) {
 			k.node.ReadCatalog(func(g *fsm.Group) {
 				for _, name := range names {
 					groups = append(groups, readGroup(g.Catalog, name, s.groups[name]))
@@ -226,9 +183,9 @@ func (k *Keeper) plan(groups []*group) {
 }
 
 // addChecks lets the groups be read back that have waited longest for it, at a bounded cost.
-func addChecks(groups []*group, topics uint64) {
+func addChecks(groups []*group) {
 	waiting := slices.DeleteFunc(slices.Clone(groups), func(g *group) bool {
-		return g.checks || g.copy.isPaused() || !g.copy.mayHaveChanged(topics)
+		return g.checks || g.copy.isPaused() || !g.copy.mayHaveChanged()
 	})
 	slices.SortFunc(waiting, func(a, b *group) int { return a.copy.checked.Compare(b.copy.checked) })
 
@@ -249,32 +206,15 @@ func (k *Keeper) writeShards(ctx context.Context, due []int, groups []*group, sp
 	k.writeGroups(ctx, planned, c.replicas, spread)
 
 	for _, i := range due {
-		c.shards[i].settledUntil = time.Now().Add(c.refreshAfter / 2)
-		c.shards[i].notes = make(map[string]groupNote)
+		if c.shards[i].notes == nil {
+			c.shards[i].notes = make(map[string]groupNote)
+		}
 	}
 	for _, g := range groups {
 		c.note(g)
 		changed = changed || g.changed
 	}
 	return changed
-}
-
-// note keeps the outcome of a group's turn.
-func (c *groupsCopy) note(g *group) {
-	s := &c.shards[shardOf(g.name)]
-	if n := c.noteAbout(g); n.Group != (Group{}) {
-		s.notes[g.name] = n
-	}
-
-	// A share group's positions are not in the catalog. The end of a log has no version either, and may be unknown for a moment.
-	if g.isShare || g.isLowered || g.isUnserved() || g.copy.mayHaveChanged(c.replicas.version) {
-		s.settledUntil = time.Time{}
-	} else if next := g.copy.checked.Add(checkEvery); next.Before(s.settledUntil) {
-		s.settledUntil = next
-	}
-	if !g.inCatalog && g.copy.isEmpty() {
-		delete(s.groups, g.name)
-	}
 }
 
 // writeGroups uses more connections only for more groups, so that a small cluster keeps one.
@@ -344,7 +284,7 @@ func (k *Keeper) CatchUp(ctx context.Context) {
 		return
 	}
 	if k.copy != nil && k.copy.since.Equal(since) {
-		groups := k.readShards(allShards, k.version())
+		groups := k.readShards(allShards)
 		k.plan(groups)
 		k.writeShards(ctx, allShards, groups, 0)
 	}

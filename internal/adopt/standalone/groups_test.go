@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 )
 
 func TestTheBrokerFollowsCommitsAndDeletions(t *testing.T) {
@@ -23,10 +24,8 @@ func TestTheBrokerFollowsCommitsAndDeletions(t *testing.T) {
 		r.commit("a", 1, 0, 2)
 		r.expectSoon("a t/0=2", "a t/1=6", "b t/0=7")
 
-		r.change(func(c *fsm.Catalog) {
-			delete(c.Consumers.Groups["a"].Offsets, fsm.TP{Topic: 1})
-			delete(c.Consumers.Groups, "b")
-		})
+		r.apply(&consumers.DeleteOffsets{Group: []byte("a"), Partitions: []fsm.TP{{Topic: 1}}})
+		r.deleteGroup("b")
 		r.expectSoon("a t/1=6")
 		if groups, err := r.admin.GroupProtocols(r.t.Context()); err != nil || len(groups) != 1 {
 			r.t.Errorf("the broker lists %v, %v", groups, err)

@@ -35,7 +35,7 @@ func (g *group) write(ctx context.Context, b *broker.Admin, r *replicas) {
 	case g.checks: // only a check ends a failure
 		c.err = nil
 		c.checked = time.Now()
-		c.topics = r.version
+		c.topicChanged = false
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
+	"lockstep/fsm/changes"
 	"lockstep/internal/broker"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/stall"
@@ -49,6 +50,9 @@ type Node interface {
 
 	// Replica describes the broker's copy of a topic that has the given configs in the catalog.
 	Replica(topic uint64, config map[string]string) (r Replica, exists bool)
+	// ChangedReplicas returns the topics whose Replica may have changed since a cursor, for example because the broker's topic was
+	// created again. See changes.Journal.Since.
+	ChangedReplicas(seen *changes.Cursor) (topics []uint64, complete bool)
 	// Served returns the end of the broker's log, and whether that log is known to be a correct prefix of the partition.
 	Served(tp fsm.TP) (end int64, serves bool)
 	// TopicsVersion grows when the catalog's topics or members change, or the state of a replica does.
@@ -202,7 +206,7 @@ func (k *Keeper) load(ctx context.Context, since time.Time) (err error) {
 	if c.state, err = loadState(ctx, k.admins[0]); err != nil {
 		return err
 	}
-	if c.groups, err = loadGroups(ctx, k.admins[0]); err != nil {
+	if c.groups, err = loadGroups(ctx, k.node, k.admins[0]); err != nil {
 		return err
 	}
 	k.copy = c

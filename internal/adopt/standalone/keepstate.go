@@ -4,10 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -24,6 +22,12 @@ type stateCopy struct {
 	rows    map[string][]byte
 	cluster Cluster
 	logs    logNotes
+	topics  topicRecords
+
+	// These sets of keys let a turn avoid a scan of rows.
+	unwritten   map[string]bool // topics whose row may differ from the wanted record
+	otherTopics map[string]bool // rows of topics for which no record is wanted
+	groupKeys   map[string]bool // rows of groups
 
 	checked        time.Time
 	version        uint64 // Node.TopicsVersion at that time
@@ -36,10 +40,63 @@ func loadState(ctx context.Context, b *broker.Admin) (stateCopy, error) {
 	if err != nil {
 		return stateCopy{}, err
 	}
-	s := stateCopy{rows: rows}
+	s := stateCopy{rows: make(map[string][]byte, len(rows)), topics: newTopicRecords(),
+		unwritten: make(map[string]bool), otherTopics: make(map[string]bool), groupKeys: make(map[string]bool)}
+	for key, value := range rows {
+		s.setRow(key, value)
+	}
 	_ = json.Unmarshal(rows[clusterKey], &s.cluster) // a missing or damaged record is written again
 	s.logs = loadLogNotes(s.cluster, rows)
 	return s, nil
+}
+
+// setRow notes what the broker has for a key. A nil value deletes the row.
+func (s *stateCopy) setRow(key string, value []byte) {
+	if value == nil {
+		delete(s.rows, key)
+	} else {
+		s.rows[key] = value
+	}
+	s.classify(key)
+}
+
+// classify keeps otherTopics and groupKeys up to date, after a row or a wanted record has changed.
+func (s *stateCopy) classify(key string) {
+	delete(s.otherTopics, key)
+	delete(s.groupKeys, key)
+	_, wanted := s.topics.want[key]
+	switch {
+	case s.rows[key] == nil, wanted:
+	case strings.HasPrefix(key, topicPrefix):
+		s.otherTopics[key] = true
+	case strings.HasPrefix(key, groupPrefix):
+		s.groupKeys[key] = true
+	}
+}
+
+// topicChanges returns the topics' records that differ from the broker's rows, and whether any topic has changed since the last call.
+func (s *stateCopy) topicChanges(node Node) (changes map[string][]byte, topicsChanged bool) {
+	keys, topicsChanged := s.topics.update(node, &s.logs)
+	for _, key := range keys {
+		s.classify(key)
+		s.unwritten[key] = true
+		if s.topics.want[key] != nil {
+			delete(s.logs.earlier, key)
+		}
+	}
+
+	changes = make(map[string][]byte)
+	for key := range s.unwritten {
+		if value := s.topics.want[key]; value != nil && !bytes.Equal(value, s.rows[key]) {
+			changes[key] = value
+		}
+	}
+	// The map is replaced because a Go map keeps its largest size, which every iteration would then pay for.
+	s.unwritten = make(map[string]bool, len(changes))
+	for key := range changes {
+		s.unwritten[key] = true
+	}
+	return changes, topicsChanged
 }
 
 // isDue is true soon after a topic has changed. Defaults and terms have no version, so they are compared once in a period.
@@ -57,7 +114,7 @@ func (k *Keeper) writeState(ctx context.Context) {
 
 	s := &k.copy.state
 	version := k.node.TopicsVersion()
-	topicsChanged := version != s.version || s.checked.IsZero() || s.err != nil
+	checksOthers := version != s.version || s.checked.IsZero() || s.err != nil
 	s.checked = time.Now()
 	s.version = version
 
@@ -67,26 +124,21 @@ func (k *Keeper) writeState(ctx context.Context) {
 		}
 	}
 
-	cluster, want := k.readState()
+	cluster := k.readCluster()
 	cluster.KeepsDecisions = true
 	cluster.Term = max(cluster.Term, s.cluster.Term)
 	cluster.NextProducer = max(cluster.NextProducer, s.cluster.NextProducer)
 	cluster.Complete = k.completeAt(ctx, cluster)
-	maps.DeleteFunc(s.logs.earlier, func(key string, _ []byte) bool { return want[key] != nil })
-	changes := maps.Clone(want)
-	maps.DeleteFunc(changes, func(key string, value []byte) bool { return value == nil || bytes.Equal(value, s.rows[key]) })
-	k.copy.groups.addRows(s.rows, changes)
-	if topicsChanged {
-		if s.err = k.addTombstones(ctx, want, changes); s.err != nil {
+	changes, topicsChanged := s.topicChanges(k.node)
+	k.copy.groups.addRows(s, changes)
+	if checksOthers || topicsChanged {
+		if s.err = s.addTombstones(ctx, k.admins[0], changes); s.err != nil {
 			return
 		}
 	}
 	s.err = s.write(ctx, k.admins[0], cluster, changes)
-
-	for _, value := range want {
-		if value == nil {
-			s.err = cmp.Or(s.err, errNoDefaults)
-		}
+	if len(s.topics.unknown) > 0 {
+		s.err = cmp.Or(s.err, errNoDefaults)
 	}
 }
 
@@ -100,55 +152,31 @@ func (s *stateCopy) write(ctx context.Context, b *broker.Admin, cluster Cluster,
 	changes[clusterKey] = encode(cluster)
 	if err := b.WriteTable(ctx, StateTopic, changes); err != nil {
 		for key := range changes { // the outcome is unknown, so no value equals the broker's
-			s.rows[key] = []byte{}
+			s.setRow(key, []byte{})
 		}
 		return err
 	}
 
-	maps.Copy(s.rows, changes)
-	maps.DeleteFunc(s.rows, func(_ string, value []byte) bool { return value == nil })
+	for key, value := range changes {
+		s.setRow(key, value)
+	}
 	s.cluster = cluster
 	s.offsetsChanged = false
 	return nil
 }
 
-// readState returns a record for each topic that the broker has. It is nil if the topic's configs are not known yet.
-func (k *Keeper) readState() (Cluster, map[string][]byte) {
-	var topics []*fsm.CatalogTopic
-	var seed fsm.TopicSeed
+func (k *Keeper) readCluster() Cluster {
 	cluster := k.node.Cluster()
 	k.node.ReadCatalog(func(g *fsm.Group) {
-		seed = g.Catalog.TopicSeed
 		cluster.NextProducer = g.Catalog.NextProducer()
 		for _, n := range g.Catalog.Nodes {
 			if n.State != fsm.NodeGone {
 				cluster.Members = append(cluster.Members, Member{ID: n.ID, Admin: n.Admin, Raft: n.Raft, Witness: n.Witness})
 			}
 		}
-		for _, t := range g.Catalog.Topics {
-			if t.State != fsm.TopicDeleting {
-				topics = append(topics, t)
-			}
-		}
 	})
 	slices.SortFunc(cluster.Members, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
-
-	logs := &k.copy.state.logs
-	reserved := logs.read(k.node)
-	rows := make(map[string][]byte, len(topics))
-	for _, t := range topics {
-		switch r, exists := k.node.Replica(t.ID, t.Config); {
-		case exists && r.Config == nil:
-			rows[topicPrefix+t.Name] = nil
-		case exists:
-			id := t.KafkaID(seed)
-			uuid := hex.EncodeToString(r.UUID[:])
-			rows[topicPrefix+t.Name] = encode(Topic{UUID: uuid, Config: r.Config, Epoch: t.HighestEpoch(0),
-				KafkaID: hex.EncodeToString(id[:]), Declared: t.Config, Factor: t.ShownFactor(), Inherited: inherited(k.node.Defaults(), t.Config),
-				Reserved: logs.reservedEnds(t, uuid, reserved), Rate: logs.rates[t.ID]})
-		}
-	}
-	return cluster, rows
+	return cluster
 }
 
 // deleting are the configs that decide which records are deleted.
@@ -170,31 +198,47 @@ func inherited(defaults, own map[string]string) map[string]string {
 
 // addTombstones deletes the records of topics that are gone from the broker. A topic of an earlier cluster keeps its record until
 // this cluster adopts it, and gets Topic.Earlier.
-func (k *Keeper) addTombstones(ctx context.Context, want, changes map[string][]byte) error {
-	others := make(map[string]bool)
-	for key := range k.copy.state.rows {
-		_, wanted := want[key]
-		if name, isTopic := strings.CutPrefix(key, topicPrefix); isTopic && !wanted {
-			others[name] = true
-		}
+func (s *stateCopy) addTombstones(ctx context.Context, b *broker.Admin, changes map[string][]byte) error {
+	var names []string
+	for key := range s.otherTopics {
+		names = append(names, strings.TrimPrefix(key, topicPrefix))
 	}
-	if len(others) == 0 {
-		return nil
-	}
-
-	topics, err := k.admins[0].Topics(ctx)
+	exists, err := existingTopics(ctx, b, names)
 	if err != nil {
 		return err
 	}
-	for _, t := range topics {
-		key := topicPrefix + t.Name
-		if record := k.copy.state.logs.earlier[key]; others[t.Name] && record != nil && !bytes.Equal(record, k.copy.state.rows[key]) {
+
+	for _, name := range names {
+		key := topicPrefix + name
+		if !exists[name] {
+			changes[key] = nil
+		} else if record := s.logs.earlier[key]; record != nil && !bytes.Equal(record, s.rows[key]) {
 			changes[key] = record
 		}
-		delete(others, t.Name)
-	}
-	for name := range others {
-		changes[topicPrefix+name] = nil
 	}
 	return nil
+}
+
+// maxLookups is the most topics that are looked up one by one. For more, one list of all the broker's topics is cheaper.
+const maxLookups = 16
+
+// existingTopics returns a set that says for each of the names whether the broker has the topic.
+func existingTopics(ctx context.Context, b *broker.Admin, names []string) (map[string]bool, error) {
+	exists := make(map[string]bool)
+	if len(names) > maxLookups {
+		topics, err := b.Topics(ctx)
+		for _, t := range topics {
+			exists[t.Name] = true
+		}
+		return exists, err
+	}
+
+	for _, name := range names {
+		_, err := b.Topic(ctx, name)
+		if err != nil && !errors.Is(err, broker.ErrNoTopic) {
+			return nil, err
+		}
+		exists[name] = err == nil
+	}
+	return exists, nil
 }

@@ -3,11 +3,14 @@ package standalone
 import (
 	"context"
 	"encoding/json"
+	"maps"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/fsm/changes"
 	"lockstep/internal/replica/offsetgap"
 )
 
@@ -83,12 +86,14 @@ type logNotes struct {
 	// earlier has the loaded records of the topics that this cluster has not had since, with Topic.Earlier set.
 	earlier map[string][]byte
 
+	open map[uint32]*reservations // by Raft group
+
 	rates   map[uint64]float64 // Topic.Rate, by the catalog's id
 	ratesAt time.Time
 }
 
 func loadLogNotes(cluster Cluster, rows map[string][]byte) logNotes {
-	l := logNotes{reserved: make(map[string][]int64), earlier: make(map[string][]byte)}
+	l := logNotes{reserved: make(map[string][]int64), earlier: make(map[string][]byte), open: make(map[uint32]*reservations)}
 	for key, value := range rows {
 		var t Topic
 		if !strings.HasPrefix(key, topicPrefix) || json.Unmarshal(value, &t) != nil {
@@ -106,37 +111,81 @@ func loadLogNotes(cluster Cluster, rows map[string][]byte) logNotes {
 // noUUID is the Topic.UUID of every topic on a broker without topic ids.
 var noUUID = strings.Repeat("0", 32)
 
-// read returns the partitions' reservations, and computes the rates again if they are old.
-func (l *logNotes) read(node Node) map[fsm.TP]int64 {
-	ratesDue := time.Since(l.ratesAt) >= ratesEvery
-	reserved := make(map[fsm.TP]int64)
+// update returns the topics whose reservations or rates have changed.
+func (l *logNotes) update(node Node) (changed []uint64) {
+	node.ReadGroups(func(g *fsm.Group) {
+		if l.open[g.ID] == nil {
+			l.open[g.ID] = &reservations{ends: make(map[fsm.TP]int64)}
+		}
+		changed = append(changed, l.open[g.ID].update(g)...)
+	})
+	if time.Since(l.ratesAt) < ratesEvery {
+		return changed
+	}
+
+	before := l.rates
+	l.rates = peakRates(node)
+	l.ratesAt = time.Now()
+	for _, topic := range slices.AppendSeq(slices.Collect(maps.Keys(before)), maps.Keys(l.rates)) {
+		if before[topic] != l.rates[topic] {
+			changed = append(changed, topic)
+		}
+	}
+	return changed
+}
+
+// reservations has the fsm.Partition.ReservedEnd of those partitions of a Raft group that have one.
+type reservations struct {
+	seen changes.Cursor
+	ends map[fsm.TP]int64
+}
+
+// update returns the topics whose reservations have changed.
+func (r *reservations) update(g *fsm.Group) (changed []uint64) {
+	partitions, complete := g.ChangedPartitions(&r.seen)
+	if !complete {
+		partitions = slices.AppendSeq(slices.Collect(maps.Keys(r.ends)), maps.Keys(g.Partitions))
+	}
+	for _, tp := range partitions {
+		var end int64
+		if p := g.Partitions[tp]; p != nil {
+			end = p.ReservedEnd
+		}
+		if end == r.ends[tp] {
+			continue
+		}
+
+		changed = append(changed, tp.Topic)
+		r.ends[tp] = end
+		if end == 0 {
+			delete(r.ends, tp)
+		}
+	}
+	return changed
+}
+
+// peakRates visits every partition, because a rate also changes as time passes.
+func peakRates(node Node) map[uint64]float64 {
 	growth := make(map[fsm.TP][]fsm.Growth)
 	node.ReadGroups(func(g *fsm.Group) {
 		for tp, p := range g.Partitions {
-			if p.ReservedEnd > 0 {
-				reserved[tp] = p.ReservedEnd
-			}
-			if ratesDue {
-				growth[tp] = p.Growth(g.ClockMs)
+			if samples := p.Growth(g.ClockMs); len(samples) > 0 {
+				growth[tp] = samples
 			}
 		}
 	})
-	if !ratesDue {
-		return reserved
-	}
 
-	l.rates = make(map[uint64]float64)
-	l.ratesAt = time.Now()
+	rates := make(map[uint64]float64)
 	for tp, samples := range growth {
 		if rate := offsetgap.PeakRate(samples); rate > offsetgap.SlowRate {
-			l.rates[tp.Topic] = max(l.rates[tp.Topic], math.Exp2(math.Ceil(math.Log2(rate))))
+			rates[tp.Topic] = max(rates[tp.Topic], math.Exp2(math.Ceil(math.Log2(rate))))
 		}
 	}
-	return reserved
+	return rates
 }
 
 // reservedEnds returns Topic.Reserved. The catalog has the reservations of an adopted topic before its partitions are open.
-func (l *logNotes) reservedEnds(t *fsm.CatalogTopic, uuid string, open map[fsm.TP]int64) (ends []int64) {
+func (l *logNotes) reservedEnds(t *fsm.CatalogTopic, uuid string) (ends []int64) {
 	raise := func(partition int, end int64) {
 		if end <= 0 {
 			return
@@ -150,8 +199,10 @@ func (l *logNotes) reservedEnds(t *fsm.CatalogTopic, uuid string, open map[fsm.T
 	for n, end := range l.reserved[uuid] {
 		raise(n, end)
 	}
-	for n := range t.Groups {
-		raise(n, open[fsm.TP{Topic: t.ID, Partition: int32(n)}])
+	for n, group := range t.Groups {
+		if open := l.open[group]; open != nil {
+			raise(n, open.ends[fsm.TP{Topic: t.ID, Partition: int32(n)}])
+		}
 	}
 	if t.Adopted != nil {
 		for n, p := range t.Adopted.Partitions {

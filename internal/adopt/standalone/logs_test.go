@@ -24,10 +24,15 @@ func TestReservationsAndRatesAreNoted(t *testing.T) {
 		info := r.createTopic("t")
 		r.serve(1, info, nil)
 		tp := fsm.TP{Topic: 1, Partition: 1}
-		r.change(func(c *fsm.Catalog) {
-			c.Topics[1].Groups = []uint32{0, 0}
+		r.change(func(*fsm.Catalog) {
 			r.catalog.ClockMs = 10_000
-			r.catalog.Partitions[tp] = &fsm.Partition{TP: tp, NextOffset: 1000, ReservedEnd: 5000, Spans: []fsm.Span{{End: 1000, Bytes: 1}}}
+			r.catalog.Partitions[tp] = &fsm.Partition{TP: tp, NextOffset: 1000, Spans: []fsm.Span{{End: 1000, Bytes: 1}}}
+		})
+		r.stateSoon()
+		r.change(func(*fsm.Catalog) {
+			reserve := fsm.Control(fsm.KindReserveOffsets, fsm.ReserveOffsets{Reservations: []fsm.Reservation{{TP: tp, To: 5000}}})
+			_, err := r.catalog.Apply(r.catalog.Index+1, fsm.EncodeEntry(0, []fsm.Command{reserve}))
+			r.must(err)
 		})
 		if topic, _ := r.stateSoon().TopicOf(info); !slices.Equal(topic.Reserved, []int64{0, 5000}) || topic.Rate != 128 {
 			r.t.Errorf("the topic is %+v", topic)

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
+	"lockstep/fsm/changes"
 	"lockstep/fsm/consumers"
 	"lockstep/internal/broker"
 	"lockstep/internal/sys/watch"
@@ -41,6 +42,8 @@ type rig struct {
 	mu          sync.Mutex
 	catalog     *fsm.Group
 	uuids       map[uint64][16]byte
+	replicas    *changes.Journal[uint64]
+	reads       int              // calls of Replica and Served
 	ends        map[fsm.TP]int64 // of the partitions that are served
 	version     uint64
 	term        uint64
@@ -54,6 +57,7 @@ func inRig(t *testing.T, test func(r *rig)) {
 	synctest.Test(t, func(t *testing.T) {
 		fake, host := brokertest.Simulated(t)
 		r := &rig{t: t, fake: fake, catalog: fsm.NewGroup(fsm.CatalogGroup), uuids: map[uint64][16]byte{}, ends: map[fsm.TP]int64{}, since: time.Now()}
+		r.replicas = changes.New[uint64]()
 		r.toBroker = broker.Config{BootstrapServer: brokertest.SimulatedAddr, Network: host, Logger: hclog.NewNullLogger()}
 		r.admin = broker.NewAdmin(r.toBroker)
 		defer r.admin.Close()
@@ -113,7 +117,8 @@ func (r *rig) createTopic(name string) broker.TopicInfo {
 // serve makes a topic of the broker the cluster's, with logs that end at offset 100.
 func (r *rig) serve(id uint64, info broker.TopicInfo, config map[string]string) {
 	r.change(func(c *fsm.Catalog) {
-		c.Topics[id] = &fsm.CatalogTopic{ID: id, Name: info.Name, Config: config, EpochOffset: 7}
+		c.PutTopic(&fsm.CatalogTopic{ID: id, Name: info.Name, Groups: []uint32{0, 0}, Config: config, EpochOffset: 7})
+		r.replicas.Note(id)
 		r.uuids[id] = info.UUID
 		r.ends[fsm.TP{Topic: id}] = 100
 		r.ends[fsm.TP{Topic: id, Partition: 1}] = 100
@@ -121,14 +126,29 @@ func (r *rig) serve(id uint64, info broker.TopicInfo, config map[string]string) 
 	})
 }
 
-func (r *rig) commit(group string, topic uint64, partition int32, offset int64) {
+// permissiveCatalog lets the commands of consumer groups pass every check.
+type permissiveCatalog struct{ consumers.Catalog }
+
+func (permissiveCatalog) HasPartition(fsm.TP) bool             { return true }
+func (permissiveCatalog) IsCurrentTerm(uint64) bool            { return true }
+func (permissiveCatalog) IsCoordinator(int, int64, int64) bool { return true }
+
+// apply applies a command of package consumers.
+func (r *rig) apply(command any) {
+	r.t.Helper()
 	r.change(func(c *fsm.Catalog) {
-		if c.Consumers.Groups[group] == nil {
-			c.Consumers.Groups[group] = &consumers.Group{Offsets: map[fsm.TP]consumers.CommittedOffset{}}
+		if result, known := c.Consumers.Apply(consumers.Env{Catalog: permissiveCatalog{}}, command); !known || result.Code != 0 {
+			r.t.Errorf("%T: %+v", command, result)
 		}
-		c.Consumers.Groups[group].Offsets[fsm.TP{Topic: topic, Partition: partition}] = consumers.CommittedOffset{Offset: offset}
 	})
 }
+
+func (r *rig) commit(group string, topic uint64, partition int32, offset int64) {
+	offsets := []consumers.OffsetToCommit{{TP: fsm.TP{Topic: topic, Partition: partition}, Offset: offset}}
+	r.apply(&consumers.CommitOffsets{Commits: []consumers.OffsetCommit{{Group: group, RetentionMs: -1, Offsets: offsets}}})
+}
+
+func (r *rig) deleteGroup(name string) { r.apply(&consumers.DeleteGroup{Group: []byte(name)}) }
 
 func (r *rig) commitOnBroker(group, topic string, offset int64) {
 	r.t.Helper()
@@ -196,15 +216,23 @@ func (r *rig) Defaults() map[string]string {
 func (r *rig) Replica(topic uint64, config map[string]string) (Replica, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.reads++
 	own := make(map[string]string)
 	maps.Copy(own, config)
 	uuid, exists := r.uuids[topic]
 	return Replica{UUID: uuid, Config: own}, exists
 }
 
+func (r *rig) ChangedReplicas(seen *changes.Cursor) ([]uint64, bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.replicas.Since(seen)
+}
+
 func (r *rig) Served(tp fsm.TP) (int64, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.reads++
 	end, serves := r.ends[tp]
 	return end, serves
 }

@@ -53,7 +53,7 @@ func TestTheStateFollowsTheCatalog(t *testing.T) {
 
 		r.must(r.admin.DeleteTopic(r.t.Context(), "t"))
 		r.change(func(c *fsm.Catalog) {
-			delete(c.Topics, 1)
+			c.RemoveTopic(1)
 			r.version++
 		})
 		if s := r.stateSoon(); len(s.Topics) != 0 {
