@@ -151,13 +151,6 @@ func (s *lockstepSide) HasGroup(group string) bool {
 	return s.catalog.Catalog.Consumers.Groups[group] != nil
 }
 
-// Topics implements coordinator.Log.
-func (s *lockstepSide) Topics(known uint64) *coordinator.Topics {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return coordinator.TopicsOf(s.catalog.Catalog, known)
-}
-
 // ConfirmLeadership implements coordinator.Log.
 func (s *lockstepSide) ConfirmLeadership(done func(error)) { s.pending.Go(func() { done(nil) }) }
 

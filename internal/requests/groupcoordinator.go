@@ -144,12 +144,6 @@ func (l *groupsLog) HasGroup(group string) bool { return l.requests.HasCommitted
 // Read implements coordinator.Log.
 func (l *groupsLog) Read(f func(*fsm.Group)) { l.g.Read(f) }
 
-// Topics implements coordinator.Log.
-func (l *groupsLog) Topics(known uint64) (topics *coordinator.Topics) {
-	l.g.Read(func(s *fsm.Group) { topics = coordinator.TopicsOf(s.Catalog, known) })
-	return topics
-}
-
 // ConfirmLeadership implements coordinator.Log.
 func (l *groupsLog) ConfirmLeadership(done func(error)) {
 	go func() {

@@ -46,8 +46,6 @@ type Log interface {
 	ConfirmLeadership(done func(error))
 	// HasGroup reports whether the catalog has a group with this name.
 	HasGroup(group string) bool
-	// Topics returns the catalog's topics, or nil if their version still equals cachedVersion.
-	Topics(cachedVersion uint64) *Topics
 	// Read calls f with the state of the catalog's Raft group, which f must neither keep nor change.
 	Read(f func(*fsm.Group))
 }
@@ -67,7 +65,7 @@ type Coordinator struct {
 
 	mu                    sync.Mutex // guards the following fields and every group
 	groups                map[string]*group
-	topics                *Topics // cached by latestTopics
+	topics                *Topics // updated by latestTopics
 	recentIDs             recentIDs
 	unknownGroupDeletions []func(code int16) // deletions that wait in respondUnknown
 	closed                bool

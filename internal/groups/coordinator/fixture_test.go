@@ -113,12 +113,6 @@ func (l *testLog) Propose(cmd fsm.Command, done func(fsm.Result, error)) {
 	take()
 }
 
-func (l *testLog) Topics(known uint64) *Topics {
-	l.w.mu.Lock()
-	defer l.w.mu.Unlock()
-	return TopicsOf(l.w.catalog.Catalog, known)
-}
-
 func (l *testLog) Committed(group string) map[fsm.TP]int64 {
 	l.w.mu.Lock()
 	defer l.w.mu.Unlock()

@@ -1,12 +1,13 @@
 package coordinator
 
 import (
+	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"lockstep/fsm/changes"
 	"lockstep/kafkawire"
 )
 
@@ -57,49 +58,75 @@ func (c *Coordinator) patternToMatch(h *ModernHeartbeat) (*Topics, string) {
 	return topics, ""
 }
 
-// matchPattern returns the topics whose whole names match. The caller may change the result.
+// matchPattern returns the topics whose whole names match. The caller may change the result. A known pattern is matched only against
+// the names that have changed. No lock is held meanwhile, because a pattern may be slow.
 func (t *Topics) matchPattern(pattern string) (*Matches, error) {
-	names, known := t.patterns.get(pattern)
-	if !known {
+	m, untested, isKnown := t.cachedMatches(pattern)
+	if !isKnown || len(untested) > 0 {
 		re, err := kafkawire.CompilePattern(pattern)
 		if err != nil {
 			return nil, err
 		}
-		for name := range t.ByName {
-			if re.MatchString(name) {
-				names = append(names, name)
-			}
+		m.names = slices.Concat(m.names, slices.DeleteFunc(untested, func(name string) bool { return !re.MatchString(name) }))
+		slices.Sort(m.names)
+	}
+
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.patterns.put(pattern, m)
+	return &Matches{Topics: slices.Clone(m.names), version: m.version}, nil
+}
+
+// cachedMatches returns a pattern's matches among the topics that have not changed, and the names of the other topics.
+func (t *Topics) cachedMatches(pattern string) (m patternMatches, untested []string, isKnown bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	m, isKnown = t.patterns.matches[pattern]
+	if isKnown && m.version == t.Version {
+		return m, nil, true
+	}
+
+	m.version = t.Version
+	changed, complete := t.changedNames.Since(&m.seen)
+	if !complete {
+		m.names = nil
+		return m, slices.Collect(maps.Keys(t.ByName)), isKnown
+	}
+
+	slices.Sort(changed)
+	m.names = slices.DeleteFunc(slices.Clone(m.names), func(name string) bool {
+		_, found := slices.BinarySearch(changed, name)
+		return found
+	})
+	for _, name := range changed {
+		if _, exists := t.ByName[name]; exists {
+			untested = append(untested, name)
 		}
-		slices.Sort(names)
-		t.patterns.put(pattern, names)
 	}
-	return &Matches{Topics: slices.Clone(names), version: t.Version}, nil
+	return m, untested, isKnown
 }
 
-// patternCache caches matches before authorization. It has its own lock, because patterns are matched without the coordinator's lock.
+// patternCache caches matches before authorization.
 type patternCache struct {
-	mu      sync.Mutex
-	matches map[string][]string
+	matches map[string]patternMatches
 }
 
-func (p *patternCache) get(pattern string) (names []string, known bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	names, known = p.matches[pattern]
-	return names, known
+type patternMatches struct {
+	names   []string       // sorted; replaced, never modified
+	version uint64         // of the Topics
+	seen    changes.Cursor // in Topics.changedNames, at that version
 }
 
-func (p *patternCache) put(pattern string, names []string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (p *patternCache) put(pattern string, m patternMatches) {
 	if p.matches == nil {
-		p.matches = make(map[string][]string)
+		p.matches = make(map[string]patternMatches)
 	}
+	delete(p.matches, pattern)
 	for other := range p.matches { // evict an arbitrary entry
 		if len(p.matches) < patternCacheSize {
 			break
 		}
 		delete(p.matches, other)
 	}
-	p.matches[pattern] = names
+	p.matches[pattern] = m
 }

@@ -5,12 +5,15 @@ import (
 	"encoding/binary"
 	"hash/fnv"
 	"io"
+	"maps"
 	"slices"
+	"sync"
 
 	"lockstep/fsm"
+	"lockstep/fsm/changes"
 )
 
-// Topics holds the catalog's topics. The exported fields are never modified.
+// Topics holds the catalog's topics. It is modified in place, under the coordinator's lock.
 type Topics struct {
 	Version uint64 // grows with every change
 	Seed    fsm.TopicSeed
@@ -19,7 +22,12 @@ type Topics struct {
 	names       map[uint64]string
 	adoptedIDs  map[uint64][16]byte // by catalog id, the Kafka topic id of each topic that was adopted from a single broker
 	byAdoptedID map[[16]byte]uint64
-	patterns    patternCache
+	seen        changes.Cursor
+
+	// mu lets patterns be matched without the coordinator's lock. It guards the following fields, and writes to Version and ByName.
+	mu           sync.Mutex
+	changedNames *changes.Journal[string]
+	patterns     patternCache
 }
 
 // Topic is what the assignors need to know about a topic.
@@ -28,23 +36,62 @@ type Topic struct {
 	Partitions int32
 }
 
-// TopicsOf returns the topics of a catalog, or nil if the catalog's version still equals cachedVersion.
-func TopicsOf(c *fsm.Catalog, cachedVersion uint64) *Topics {
-	if c.Version == cachedVersion {
-		return nil
+// update reads the topics that have changed in the catalog since its last call.
+func (t *Topics) update(c *fsm.Catalog) {
+	t.Seed = c.TopicSeed
+	if !c.TopicsChanged(t.seen) {
+		return
 	}
-	t := &Topics{Version: c.Version, Seed: c.TopicSeed, ByName: make(map[string]Topic, len(c.Topics)),
-		adoptedIDs: make(map[uint64][16]byte), byAdoptedID: make(map[[16]byte]uint64)}
-	for id, topic := range c.Topics {
-		if topic.State != fsm.TopicDeleting {
-			t.ByName[topic.Name] = Topic{CatalogID: id, Partitions: int32(len(topic.Groups))}
-		}
-		if topic.KnownAs != nil {
-			t.adoptedIDs[id] = topic.KafkaID(t.Seed)
-			t.byAdoptedID[t.adoptedIDs[id]] = id
+
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.Version++
+	ids, complete := c.ChangedTopics(&t.seen)
+	if !complete {
+		t.ByName = make(map[string]Topic, len(c.Topics))
+		t.names = make(map[uint64]string, len(c.Topics))
+		t.adoptedIDs = make(map[uint64][16]byte)
+		t.byAdoptedID = make(map[[16]byte]uint64)
+		t.changedNames = changes.New[string]()
+		ids = slices.Collect(maps.Keys(c.Topics))
+	}
+
+	// All removals come first, because another topic may have taken the name and the Kafka topic id.
+	for _, id := range ids {
+		t.remove(id)
+	}
+	for _, id := range ids {
+		if topic := c.Topics[id]; topic != nil {
+			t.add(topic)
 		}
 	}
-	return t
+}
+
+func (t *Topics) remove(id uint64) {
+	if name, had := t.names[id]; had {
+		delete(t.ByName, name)
+		delete(t.names, id)
+		t.changedNames.Note(name)
+	}
+	if adopted, had := t.adoptedIDs[id]; had {
+		delete(t.adoptedIDs, id)
+		if t.byAdoptedID[adopted] == id {
+			delete(t.byAdoptedID, adopted)
+		}
+	}
+}
+
+func (t *Topics) add(topic *fsm.CatalogTopic) {
+	if topic.State != fsm.TopicDeleting {
+		t.ByName[topic.Name] = Topic{CatalogID: topic.ID, Partitions: int32(len(topic.Groups))}
+		t.names[topic.ID] = topic.Name
+		t.changedNames.Note(topic.Name)
+	}
+	if topic.KnownAs != nil {
+		adopted := topic.KafkaID(t.Seed)
+		t.adoptedIDs[topic.ID] = adopted
+		t.byAdoptedID[adopted] = topic.ID
+	}
 }
 
 // kafkaID returns the id that clients see for a topic of the catalog.
@@ -57,13 +104,7 @@ func (t *Topics) catalogID(id [16]byte) uint64 { return cmp.Or(t.byAdoptedID[id]
 
 // latestTopics returns the catalog's current topics. The caller must hold the coordinator's lock.
 func (c *Coordinator) latestTopics() *Topics {
-	if next := c.log.Topics(c.topics.Version); next != nil {
-		next.names = make(map[uint64]string, len(next.ByName))
-		for name, t := range next.ByName {
-			next.names[t.CatalogID] = name
-		}
-		c.topics = next
-	}
+	c.log.Read(func(s *fsm.Group) { c.topics.update(s.Catalog) })
 	return c.topics
 }
 
