@@ -172,7 +172,7 @@ func (n *Node) partsConfig() parts.Config {
 		StateLimits: statesize.Limits{Memory: cfg.StateBytes()},
 		Monitor: monitor.Config{Self: self, ClusterID: cfg.Cluster.ID, Version: n.program.version, Settings: cfg.Shared(),
 			Broker: n.broker.Report, BrokerChanged: n.broker.health.Changed, Recovery: n.recovery, Reports: n.announce,
-			Findings: []func() []finding.Finding{n.access.Findings, n.certs.Findings, n.retentionFindings, n.topicFindings, n.batchFindings, n.savedFindings,
+			Findings: []func() []finding.Finding{n.access.Findings, n.certs.Findings, n.retentionFindings, n.topicFindings, n.batchFindings(), n.savedFindings,
 				n.replicas.segments.Findings, n.broker.network.Findings, n.floatingFindings, n.stage.Findings, n.departures.standalone.Findings,
 				n.departures.decisions.Findings, n.broker.auth.protections.Findings, n.ports.issued.Findings, n.program.output.findings},
 			OffsetsRetention: func() time.Duration { return offsetsRetention(cfg.Groups, n.topics) },

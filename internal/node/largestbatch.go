@@ -1,12 +1,10 @@
 package node
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 
 	"lockstep/configs"
 	"lockstep/fsm"
@@ -60,27 +58,6 @@ func clusterBatchLimit(cfg configs.Config, brokers map[int32]map[string]string) 
 	return limit
 }
 
-// warnings names the topics that allow more than the limit. byDefault is the brokers' message.max.bytes.
-func (l batchLimit) warnings(topics map[uint64]*fsm.CatalogTopic, byDefault string) []finding.Finding {
-	var names []string
-	for _, t := range topics {
-		allowed, err := strconv.Atoi(strings.TrimSpace(cmp.Or(t.Config[kafkaconfig.MaxMessageBytes], byDefault)))
-		if err == nil && configs.Size(allowed) > l.bytes && t.State != fsm.TopicDeleting {
-			names = append(names, t.Name)
-		}
-	}
-	if len(names) == 0 {
-		return nil
-	}
-
-	which := slices.Min(names)
-	if len(names) > 1 {
-		which += fmt.Sprintf(" and %d more", len(names)-1)
-	}
-	return []finding.Finding{finding.New(finding.LimitNear, "batches above %d bytes are refused, although max.message.bytes of topic %s allows them", l.bytes, which).
-		WithNext("%s; or lower that config", l.advice).WithPage("docs/reference/init.md#size-limits")}
-}
-
 func (n *Node) batchLimit() batchLimit {
 	brokers := maps.Clone(n.topics.State().Nodes)
 	delete(brokers, n.raft.Witness())
@@ -92,11 +69,15 @@ func (n *Node) largestBatch() (bytes int, advice string) {
 	return int(limit.bytes), limit.advice
 }
 
-func (n *Node) batchFindings() (warnings []finding.Finding) {
-	limit := n.batchLimit()
-	settings := topicsettings.Effective{Brokers: brokerSettings{defaults: n.topics}, MaxMessageBytes: int(n.cfg.Topics.MaxMessageBytes)}
-	byDefault := settings.Default(kafkaconfig.MaxMessageBytes)
+// batchFindings returns a source of findings, which any goroutine may call.
+func (n *Node) batchFindings() func() []finding.Finding {
+	var large largeTopics
+	return func() (warnings []finding.Finding) {
+		limit := n.batchLimit()
+		settings := topicsettings.Effective{Brokers: brokerSettings{defaults: n.topics}, MaxMessageBytes: int(n.cfg.Topics.MaxMessageBytes)}
+		byDefault := settings.Default(kafkaconfig.MaxMessageBytes)
 
-	n.raft.Catalog().Read(func(g *fsm.Group) { warnings = limit.warnings(g.Catalog.Topics, byDefault) })
-	return warnings
+		n.raft.Catalog().Read(func(g *fsm.Group) { warnings = large.warnings(g.Catalog, limit, byDefault) })
+		return warnings
+	}
 }

@@ -37,18 +37,26 @@ func TestBatchLimitIsWhatEveryNodeAndBrokerCarries(t *testing.T) {
 }
 
 func TestTopicsThatAllowMoreThanTheNodesAreNamed(t *testing.T) {
-	topics := map[uint64]*fsm.CatalogTopic{
-		1: {Name: "fits", Config: map[string]string{"max.message.bytes": "100"}},
-		2: {Name: "large", Config: map[string]string{"max.message.bytes": "101"}},
-		3: {Name: "plain"},
-	}
-
-	for byDefault, want := range map[string]string{"100": "topic large allows them; do this", "101": "topic large and 1 more"} {
-		if got := (batchLimit{100, "do this"}).warnings(topics, byDefault); len(got) != 1 || !strings.Contains(got[0].String(), want) {
-			t.Errorf("with a default of %s: %q", byDefault, got)
+	c := fsm.NewGroup(fsm.CatalogGroup).Catalog
+	c.PutTopic(&fsm.CatalogTopic{ID: 1, Name: "fits", Config: map[string]string{"max.message.bytes": "100"}})
+	c.PutTopic(&fsm.CatalogTopic{ID: 2, Name: "large", Config: map[string]string{"max.message.bytes": "101"}})
+	c.PutTopic(&fsm.CatalogTopic{ID: 3, Name: "plain"})
+	var large largeTopics
+	expect := func(byDefault, want string) {
+		t.Helper()
+		if got := large.warnings(c, batchLimit{100, "do this"}, byDefault); len(got) != 1 || !strings.Contains(got[0].String(), want) {
+			t.Errorf("with a default of %s: %q, want %q", byDefault, got, want)
 		}
 	}
-	if got := (batchLimit{bytes: 101}).warnings(topics, "101"); got != nil {
+
+	expect("100", "topic large allows them; do this")
+	expect("101", "topic large and 1 more")
+	c.PutTopic(&fsm.CatalogTopic{ID: 4, Name: "added"})
+	expect("101", "topic added and 2 more")
+	c.RemoveTopic(4)
+	c.RemoveTopic(2)
+	expect("101", "topic plain allows them")
+	if got := large.warnings(c, batchLimit{bytes: 101}, "101"); got != nil {
 		t.Errorf("all fit: %q", got)
 	}
 }

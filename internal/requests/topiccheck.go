@@ -164,8 +164,8 @@ func (rq *Requests) mayHaveRecords(id uint64, name string) error {
 	for _, g := range rq.node.Groups() {
 		written := false
 		g.Read(func(s *fsm.Group) {
-			for tp, p := range s.Partitions {
-				written = written || tp.Topic == id && p.NextOffset > 0
+			for p := range s.PartitionsOf(id) {
+				written = written || p.NextOffset > 0
 			}
 		})
 		if written {

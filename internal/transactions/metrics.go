@@ -49,15 +49,19 @@ func (c *Transactions) watchPartitions() {
 		number uint64
 	}
 	var seen map[openIn]time.Time
+	partitions := make(map[uint32]*openPartitions)
 	for watch.Pause(c.ctx, time.Second) {
 		c.verified.clear() // this node's catalog has caught up with the cached results by now
 		c.putOff.expire()
 		c.ends.expire()
 		now, open, oldest := time.Now(), make(map[openIn]time.Time), make(map[uint32]time.Time)
 		for _, g := range c.node.Groups() {
+			if partitions[g.ID] == nil {
+				partitions[g.ID] = new(openPartitions)
+			}
 			g.Read(func(s *fsm.Group) {
-				for _, p := range s.Partitions {
-					for _, t := range p.OpenTransactions() {
+				for _, transactions := range partitions[g.ID].update(s) {
+					for _, t := range transactions {
 						key := openIn{g.ID, t.Number}
 						open[key] = cmp.Or(seen[key], now)
 						if first, ok := oldest[g.ID]; !ok || open[key].Before(first) {

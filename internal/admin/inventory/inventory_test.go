@@ -206,20 +206,34 @@ func TestImpatientReadersCauseOneLoad(t *testing.T) {
 }
 
 func TestRates(t *testing.T) {
-	var m meter
-	var samples []sample
-	for i, step := range []struct {
-		term uint64
-		end  int64
-		want string
-	}{
-		{1, 1000, "{}"}, {1, 1150, "{0:30}"}, {1, 1150, "{0:15}"}, {1, 1150, "{0:10}"}, {1, 1150, "{0:0}"},
-		{1, 1100, "{}"}, // truncated
-		{3, 9000, "{}"}, // it has caught up with another leader
-		{3, 9005, "{0:1}"},
-	} {
-		samples = withSample(samples, sample{time.Unix(int64(5*i), 0), step.term, map[fsm.TP]int64{{Topic: 1}: step.end}})
-		m.samples.Set(map[uint32][]sample{0: samples})
-		hasJSON(t, m.rates(), step.want)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		var m meter
+		state := fsm.NewGroup(1)
+		apply := func(kind fsm.Kind, body any) {
+			if _, err := state.Apply(state.Index+1, fsm.EncodeEntry(0, []fsm.Command{fsm.Control(kind, body)})); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for _, step := range []struct {
+			term uint64
+			end  int64
+			want string
+		}{
+			{1, 1000, "{}"}, {1, 1150, "{0:30}"}, {1, 1150, "{0:15}"}, {1, 1150, "{0:10}"}, {1, 1150, "{0:0}"},
+			{1, 1100, "{}"}, // truncated
+			{3, 9000, "{}"}, // it has caught up with another leader
+			{3, 9005, "{0:1}"},
+		} {
+			tp := fsm.TP{Topic: 1}
+			if p := state.Partitions[tp]; p == nil || p.NextOffset != step.end {
+				// Opening the partition again tells the meter of the change, without the need for batches.
+				apply(fsm.KindClose, fsm.Close{Topic: 1})
+				apply(fsm.KindOpen, fsm.Open{Topic: 1, Name: "t", Total: 1, Partitions: []int32{0}})
+				state.Partitions[tp].NextOffset = step.end
+			}
+			watch.Pause(t.Context(), sampleEvery)
+			m.takeSample(state.ID, step.term, func(f func(*fsm.Group)) { f(state) })
+			hasJSON(t, m.rates(), step.want)
+		}
+	})
 }

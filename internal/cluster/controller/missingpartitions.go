@@ -3,10 +3,12 @@ package controller
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/fsm/changes"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
@@ -23,10 +25,14 @@ const missingPartitionsEvery = 2 * time.Second
 func (c *Controller) MissingPartitionFindings() []finding.Finding { return c.missingPartitions.Get() }
 
 func (c *Controller) missingPartitionsLoop(ctx context.Context) {
+	checks := make(map[uint32]*partitionCheck)
 	for watch.Pause(ctx, missingPartitionsEvery) {
 		var found []finding.Finding
 		for _, g := range c.node.Groups() {
-			if names := c.topicsWithMissingPartitions(ctx, g); len(names) > 0 {
+			if checks[g.ID] == nil {
+				checks[g.ID] = new(partitionCheck)
+			}
+			if names := c.topicsWithMissingPartitions(ctx, g, checks[g.ID]); len(names) > 0 {
 				found = append(found, missingPartitionsFinding(g.ID, names))
 			}
 		}
@@ -50,14 +56,15 @@ func missingPartitionsFinding(group uint32, names []string) finding.Finding {
 // group has opened it, so a leader that verifies its leadership after the first read has applied the opening. The catalog marks a
 // topic as deleted before the group closes it, so a catalog that is brought up to date after the group was read shows the
 // deletion.
-func (c *Controller) topicsWithMissingPartitions(ctx context.Context, g *raftnode.Group) (names []string) {
+func (c *Controller) topicsWithMissingPartitions(ctx context.Context, g *raftnode.Group, check *partitionCheck) (names []string) {
 	if g.Leading.Get() == nil {
 		return nil
 	}
 	ctx, cancel := c.withTimeout(ctx, submitTimeout)
 	defer cancel()
 
-	topics := topicsMissingFrom(g, c.undeletedTopics())
+	topics := topicsMissingFrom(g, check.topicsToCheck(g, c.node.Catalog()))
+	check.suspects = topics
 	if len(topics) == 0 || g.VerifyLeader(ctx) != nil {
 		return nil
 	}
@@ -76,10 +83,40 @@ func (c *Controller) topicsWithMissingPartitions(ctx context.Context, g *raftnod
 	return names
 }
 
-func (c *Controller) undeletedTopics() (topics []*fsm.CatalogTopic) {
-	c.node.Catalog().Read(func(s *fsm.Group) {
-		for _, t := range s.Catalog.Topics {
-			if t.State != fsm.TopicDeleting {
+// partitionCheck is what the checks of one Raft group have seen. A topic that had all its partitions can lose one only if the group
+// closes it, or if the catalog changes the topic.
+type partitionCheck struct {
+	partitions, topics changes.Cursor
+	suspects           []*fsm.CatalogTopic // lacked a partition at the last check
+}
+
+// topicsToCheck returns the topics that may lack a partition in g, without those that are being deleted.
+func (c *partitionCheck) topicsToCheck(g, catalog *raftnode.Group) (topics []*fsm.CatalogTopic) {
+	var ids []uint64
+	for _, t := range c.suspects {
+		ids = append(ids, t.ID)
+	}
+	g.Read(func(s *fsm.Group) {
+		partitions, complete := s.ChangedPartitions(&c.partitions)
+		if !complete {
+			c.topics = changes.Cursor{}
+		}
+		for _, tp := range partitions {
+			if s.Partitions[tp] == nil {
+				ids = append(ids, tp.Topic)
+			}
+		}
+	})
+
+	catalog.Read(func(s *fsm.Group) {
+		changed, complete := s.Catalog.ChangedTopics(&c.topics)
+		if !complete {
+			changed = slices.Collect(maps.Keys(s.Catalog.Topics))
+		}
+		ids = append(ids, changed...)
+		slices.Sort(ids)
+		for _, id := range slices.Compact(ids) {
+			if t := s.Catalog.Topics[id]; t != nil && t.State != fsm.TopicDeleting {
 				topics = append(topics, t)
 			}
 		}

@@ -61,7 +61,7 @@ func (c *Controller) pendingTopics() (index uint64, topics []*fsm.CatalogTopic) 
 	c.node.Catalog().Read(func(g *fsm.Group) {
 		// Groups use this index to reject stale commands. Unlike the catalog's version, the index grows with every entry.
 		index = g.Index
-		for _, t := range g.Catalog.Topics {
+		for t := range g.Catalog.PendingTopics() {
 			if t.State != fsm.TopicLive || t.Configured < t.Revision {
 				topics = append(topics, t)
 			}

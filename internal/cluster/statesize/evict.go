@@ -2,11 +2,13 @@ package statesize
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
+	"lockstep/fsm/changes"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/sys/watch"
 )
@@ -30,12 +32,13 @@ type Evictor struct {
 // Run works until ctx ends.
 func (e *Evictor) Run(ctx context.Context) {
 	var evicted time.Time
+	unprotected := make(unprotectedProducers)
 	for watch.Pause(ctx, time.Second) {
 		if e.Node.FeatureLevel() < fsm.MinServingLevel {
 			continue
 		}
 
-		e.submitAsLeader(ctx, fsm.EvictProducers{}, func(s *fsm.Group) bool { return !s.ProtectsProducers && s.HasProducers() })
+		e.submitAsLeader(ctx, fsm.EvictProducers{}, unprotected.exist)
 		e.checkSequencesAgain(ctx, time.Now())
 		if time.Since(evicted) >= evictEvery {
 			evicted = time.Now()
@@ -111,4 +114,28 @@ func (e *Evictor) submit(ctx context.Context, group uint32, cmd fsm.EvictProduce
 	if _, err := e.Node.Submit(ctx, group, fsm.Control(fsm.KindEvictProducers, cmd)); err != nil {
 		e.Logger.Debug("cannot evict idle producers now", "group", group, "error", err)
 	}
+}
+
+// unprotectedProducers has, for each Raft group, a cursor up to which the group is known to have no producer.
+type unprotectedProducers map[uint32]changes.Cursor
+
+// exist reports whether a group has producers, and does not protect them yet. A group may stay without producers for ever, so only its
+// changed partitions are read.
+func (u unprotectedProducers) exist(s *fsm.Group) bool {
+	if s.ProtectsProducers {
+		return false
+	}
+	seen := u[s.ID]
+	partitions, complete := s.ChangedPartitions(&seen)
+	found := slices.ContainsFunc(partitions, func(tp fsm.TP) bool {
+		p := s.Partitions[tp]
+		return p != nil && len(p.RememberedBatches()) > 0
+	})
+	if !complete {
+		found = s.HasProducers()
+	}
+	if !found {
+		u[s.ID] = seen
+	}
+	return found
 }

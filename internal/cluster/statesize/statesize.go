@@ -83,12 +83,12 @@ func (m *Meter) Open(tasks ...func(context.Context)) {
 	}
 }
 
-// run measures the state every second, and whenever it may have reached a limit. A state machine is blocked while it is measured, so
-// the pauses keep measuring to 0.5 % of the time, and to at most 10 % in a burst.
+// run measures a small state every second, and any state whenever it may have reached a limit. A state machine is blocked while it is
+// measured, so the pauses keep measuring to 0.5 % of the time, and to at most 10 % in a burst.
 func (m *Meter) run(ctx context.Context) {
 	for took := time.Duration(0); watch.Pause(ctx, min(9*took, time.Second)); {
 		select {
-		case <-time.After(min(max(time.Second, 200*took), time.Minute)):
+		case <-time.After(min(max(time.Second, 200*took, m.relaxedPause()), time.Minute)):
 		case <-m.due:
 		case <-ctx.Done():
 			return
@@ -99,6 +99,26 @@ func (m *Meter) run(ctx context.Context) {
 		took = time.Since(began)
 		m.refused.expire()
 	}
+}
+
+// While no limit is near, the pause between measurements is one second for each measuredPerSecond bytes of memory.
+const (
+	measuredPerSecond   = 2 << 20
+	longestRelaxedPause = 15 * time.Second
+)
+
+// relaxedPause keeps an idle node with a large state from spending more time on measurements. Growth towards a limit ends the pause
+// early: see NoteGrowth.
+func (m *Meter) relaxedPause() time.Duration {
+	if len(m.Findings()) > 0 {
+		return 0
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if 2*m.memory.Total() >= m.limits.Memory {
+		return 0
+	}
+	return min(time.Duration(m.memory.Total()/measuredPerSecond)*time.Second, longestRelaxedPause)
 }
 
 // NoteGrowth notes that the state may have grown by so many bytes. It does not block.
@@ -140,6 +160,13 @@ func (m *Meter) measure() {
 
 // excessProducers returns how many producers to evict. An eviction cannot be undone, so one node's budget never causes it.
 func (m *Meter) excessProducers() int {
+	m.mu.Lock()
+	agreed := m.agreed
+	m.mu.Unlock()
+	if !agreed { // this is the usual case, in which counting would be wasted
+		return 0
+	}
+
 	producers := 0
 	m.read(func(s *fsm.Group) { producers += s.ProducerCount() })
 

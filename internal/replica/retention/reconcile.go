@@ -68,14 +68,15 @@ func (e *Enforcer) reconcileLoop(ctx context.Context) {
 func (e *Enforcer) unreconciledOf(g *raftnode.Group, ahead map[fsm.TP]int64) (all []*unreconciled) {
 	voters := e.node.WithBroker(g.Voters())
 	g.Read(func(s *fsm.Group) {
-		if !s.KeepsSpans || len(ahead) == 0 {
+		if !s.KeepsSpans {
 			return
 		}
-		for tp, p := range s.Partitions {
-			if ahead[tp] <= p.LogStart {
+		for tp, start := range ahead {
+			p := s.Partitions[tp]
+			if p == nil || start <= p.LogStart {
 				continue
 			}
-			u := &unreconciled{partitionLog: partitionLog{tp: tp, topic: p.Name, start: p.LogStart}, group: g.ID, voters: voters, ahead: ahead[tp]}
+			u := &unreconciled{partitionLog: partitionLog{tp: tp, topic: p.Name, start: p.LogStart}, group: g.ID, voters: voters, ahead: start}
 			if len(p.Spans) > 0 && p.Spans[0].Unread {
 				u.brokerRetentionEnd = p.Spans[0].End
 			}
