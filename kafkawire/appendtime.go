@@ -44,15 +44,10 @@ func (b Batch) LostAppendTime() bool {
 
 // ShowLostAppendTime sets the timestamp type LogAppendTime, in place, on the batches for which LostAppendTime is true.
 func ShowLostAppendTime(records []byte) {
-	for len(records) > 0 {
-		b, rest, err := ParseBatch(records)
-		if err != nil {
-			return
-		}
+	for b := range WholeBatches(records) {
 		if b.LostAppendTime() {
 			b.patch(offAttributes, binary.BigEndian.AppendUint16(nil, uint16(b.Attributes())|attrLogAppendTime))
 		}
-		records = rest
 	}
 }
 

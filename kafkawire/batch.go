@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
+	"iter"
 )
 
 // The layout of a record batch of magic 2
@@ -55,7 +56,7 @@ const (
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Batch is a view of the bytes of one record batch of magic 2, header included. Its
-// accessors do not check the length: get a Batch only from ParseBatch or CheckProduce.
+// accessors do not check the length: get a Batch only from ParseBatch, Batches or CheckProduce.
 type Batch []byte
 
 // ParseBatch returns the first batch in b, aliasing it, and the bytes after it. It checks
@@ -75,6 +76,31 @@ func ParseBatch(b []byte) (batch Batch, rest []byte, err error) {
 		return nil, b, fmt.Errorf("parse record batch: %w: magic %d", ErrMalformed, batch.Magic())
 	}
 	return batch, b[size:], nil
+}
+
+// Batches iterates over the batches in records, aliasing them. If it reaches bytes that ParseBatch refuses, such as an incomplete
+// last batch, it yields a nil batch with that error and ends. The loop may overwrite the batches that it has been given.
+func Batches(records []byte) iter.Seq2[Batch, error] {
+	return func(yield func(Batch, error) bool) {
+		for rest := records; len(rest) > 0; {
+			b, next, err := ParseBatch(rest)
+			if !yield(b, err) || err != nil {
+				return
+			}
+			rest = next
+		}
+	}
+}
+
+// WholeBatches is Batches for a caller that ignores everything from the first incomplete or malformed batch on.
+func WholeBatches(records []byte) iter.Seq[Batch] {
+	return func(yield func(Batch) bool) {
+		for b, err := range Batches(records) {
+			if err != nil || !yield(b) {
+				return
+			}
+		}
+	}
 }
 
 // IsMessageSet reports whether records are in message format 0 or 1, which preceded batches.

@@ -54,6 +54,21 @@ func TestParseBatchRefuses(t *testing.T) {
 	}
 }
 
+// The node iterates over the batches of Fetch responses, which must cost no allocation.
+func TestBatchesAllocateNothing(t *testing.T) {
+	records := bytes.Repeat(plainBatch(2), 3)
+	var count int32
+	allocations := testing.AllocsPerRun(10, func() {
+		count = 0
+		for b := range WholeBatches(records) {
+			count += b.Count()
+		}
+	})
+	if allocations != 0 || count != 6 {
+		t.Errorf("%v allocations for %d records", allocations, count)
+	}
+}
+
 func TestStamp(t *testing.T) {
 	for _, c := range codecCases(t, encodeRecords(testRecords(100))) {
 		in := buildBatch(c.id, 100, c.body)

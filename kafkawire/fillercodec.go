@@ -32,14 +32,8 @@ func FillerFor(refused Codecs, head [BatchHeaderLen]byte, body []byte) ([BatchHe
 func FillersAsMade(records []byte) []byte {
 	var made []byte
 	copied := 0 // of records
-	for rest := records; ; {
-		at := len(records) - len(rest)
-		b, next, err := ParseBatch(rest)
-		if err != nil {
-			break
-		}
-		rest = next
-
+	at := 0     // where b begins in records
+	for b := range WholeBatches(records) {
 		if shape, substituted := b.substitutedShape(); substituted {
 			head := slices.Clone(b[:BatchHeaderLen])
 			frame := shape.frame()
@@ -49,6 +43,7 @@ func FillersAsMade(records []byte) []byte {
 			made = append(made, frame...)
 			copied = at + len(b)
 		}
+		at += len(b)
 	}
 	if made == nil {
 		return records

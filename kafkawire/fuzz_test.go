@@ -7,6 +7,8 @@ import (
 	"errors"
 	"io"
 	"math/rand/v2"
+	"reflect"
+	"slices"
 	"testing"
 
 	"github.com/klauspost/compress/s2"
@@ -95,6 +97,41 @@ func FuzzParseRequest(f *testing.F) {
 		}
 		if !bytes.Equal(again.AppendTo(nil), out) {
 			t.Errorf("key %d version %d: does not settle", key, version)
+		}
+	})
+}
+
+// FuzzBatches checks that the batches are consecutive pieces of the input, and that exactly one error follows them if they are
+// not all of it.
+func FuzzBatches(f *testing.F) {
+	two := slices.Concat(plainBatch(1), plainBatch(2))
+	f.Add([]byte{})
+	f.Add([]byte(two))
+	f.Add([]byte(two[:len(two)-1]))
+	f.Add([]byte(slices.Concat(plainBatch(1), put(offMagic, int8(1))(plainBatch(1)), plainBatch(1))))
+	f.Fuzz(func(t *testing.T, in []byte) {
+		var batches []Batch
+		var failure error
+		rest := in
+		for b, err := range Batches(in) {
+			want, next, wantErr := ParseBatch(rest)
+			if failure != nil || !bytes.Equal(b, want) || (err == nil) != (wantErr == nil) {
+				t.Fatalf("%d bytes before the end: a batch of %d bytes and error %v, after error %v", len(rest), len(b), err, failure)
+			}
+			if err == nil {
+				batches = append(batches, b)
+			}
+			failure = err
+			rest = next
+		}
+		if errors.Is(failure, ErrMalformed) != (len(rest) > 0) {
+			t.Errorf("%d bytes are left, and the error is %v", len(rest), failure)
+		}
+		if whole := slices.Collect(WholeBatches(in)); !reflect.DeepEqual(whole, batches) {
+			t.Errorf("WholeBatches has %d batches, and Batches has %d", len(whole), len(batches))
+		}
+		for range WholeBatches(in) {
+			break // the runtime panics if an iterator continues
 		}
 	})
 }

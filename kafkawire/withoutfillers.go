@@ -54,11 +54,8 @@ func WithoutFillers(records []byte, end LogEnd) (shown []byte, next int64) {
 	}
 
 	shown = records[:0:len(records)]
-	for {
-		b, rest, err := ParseBatch(records)
+	for b := range WholeBatches(records) {
 		switch {
-		case err != nil:
-			return shown, next
 		case !b.isHidden():
 			shown = append(shown, b...)
 		case b.Offsets().End >= end.Offset && end.NeedsMarker && b.IsGapFiller():
@@ -68,8 +65,8 @@ func WithoutFillers(records []byte, end LogEnd) (shown []byte, next int64) {
 		default:
 			next = b.Offsets().End
 		}
-		records = rest
 	}
+	return shown, next
 }
 
 // standsForMarker reports whether the batch is a filler in the copy of a log with transactions. If a log ends there, its original

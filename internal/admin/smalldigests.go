@@ -150,8 +150,7 @@ func (l *smallLog) digest(key hashKey) *wholeDigest {
 	})
 
 	next := l.head.Start
-	for stored := l.stored; len(stored) > 0; {
-		b, rest, err := kafkawire.ParseBatch(stored)
+	for b, err := range kafkawire.Batches(l.stored) {
 		if err != nil {
 			return nil
 		}
@@ -163,7 +162,6 @@ func (l *smallLog) digest(key hashKey) *wholeDigest {
 		if describe(b, status) != nil {
 			return nil
 		}
-		stored = rest
 	}
 	if next < l.end() {
 		return nil

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/fsm/partlog"
 	"lockstep/internal/backup/format"
+	"lockstep/internal/broker"
 	"lockstep/internal/kafkaconfig"
 	"lockstep/kafkawire"
 )
@@ -96,22 +96,17 @@ func (p *pointWriter) tombstoneRetention(topic uint64) time.Duration {
 
 // sameRecordCount reads a log again, and reports whether its record count is unchanged, which means that nothing was compacted.
 func (p *pointWriter) sameRecordCount(ctx context.Context, at format.TP, r reread, end int64) (bool, error) {
-	for from := r.startOffset; from < end; {
+	read := func(from int64) ([]byte, error) {
 		s, err := p.read(ctx, r.node, at, from)
+		return s.Batches, err
+	}
+	for b, err := range broker.LogBatches(r.startOffset, end, read) {
 		if err != nil {
 			return false, fmt.Errorf("node %d: %w", r.node, err)
 		}
-		next := end // used if the read returns no batch
-		for raw := s.Batches; len(raw) > 0; {
-			var b kafkawire.Batch
-			if b, raw, err = kafkawire.ParseBatch(raw); err != nil {
-				return false, fmt.Errorf("node %d: %w", r.node, err)
-			}
-			if next = partlog.LastOffset(b) + 1; b.BaseOffset() < end {
-				r.records -= int64(b.Count())
-			}
+		if b.BaseOffset() < end {
+			r.records -= int64(b.Count())
 		}
-		from = max(next, from+1)
 	}
 	return r.records == 0, nil
 }

@@ -200,12 +200,14 @@ func (p *pointWriter) addBatches(at format.TP, part *format.Partition, s *repair
 	if len(s.Batches) == 0 {
 		return skipOffsetGap(part, part.End, s.Gaps || part.End <= log.UnhashedBelow)
 	}
-	for raw := s.Batches; len(raw) > 0 && part.StoredEnd < part.End; {
-		var b kafkawire.Batch
-		var it partlog.Item
-		if b, raw, err = kafkawire.ParseBatch(raw); err == nil {
-			it, err = partlog.Read(at.Topic, b)
+	for b, err := range kafkawire.Batches(s.Batches) {
+		if part.StoredEnd >= part.End {
+			break
 		}
+		if err != nil {
+			return err
+		}
+		it, err := partlog.Read(at.Topic, b)
 		if err != nil {
 			return err
 		}

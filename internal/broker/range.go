@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
+
+	"lockstep/kafkawire"
 )
 
 // Range reads about maxBytes of whole batches of a partition with one request, exactly as
@@ -16,6 +19,44 @@ func (r *Reader) Range(ctx context.Context, topic string, partition int32, from,
 	got, err := r.readOrLocate(ctx, scanRange{topic: topic, partition: partition, from: from, to: to, maxBytes: maxBytes})
 	return got.RecordBatches, got.LogStartOffset, err
 }
+
+// LogBatches iterates over the batches of a log, from the one that holds offset from until one reaches offset to. It calls read
+// whenever it needs more. read returns whole batches from an offset on, as Range does, and so decides which broker is asked and
+// for how many bytes.
+//
+// An empty read ends the iteration without an error, because compaction may have removed the rest. An error of read is yielded
+// unchanged. After any error the iteration ends.
+func LogBatches(from, to int64, read func(from int64) ([]byte, error)) iter.Seq2[kafkawire.Batch, error] {
+	return func(yield func(kafkawire.Batch, error) bool) {
+		for next := from; next < to; {
+			raw, err := read(next)
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			if len(raw) == 0 {
+				return
+			}
+
+			for b, err := range kafkawire.Batches(raw) {
+				if err == nil && b.Offsets().End <= next {
+					err = errEarlierBatch
+				}
+				if err != nil {
+					yield(nil, fmt.Errorf("read the batch at offset %d: %w", next, err))
+					return
+				}
+				next = b.Offsets().End
+				if !yield(b, nil) || next >= to {
+					return
+				}
+			}
+		}
+	}
+}
+
+// errEarlierBatch ends an iteration that would otherwise repeat the same read for ever.
+var errEarlierBatch = errors.New("the broker returned an earlier batch")
 
 // readOrLocate is readRange, with the log start offset also after ErrNoBatch.
 func (r *Reader) readOrLocate(ctx context.Context, want scanRange) (fetched, error) {

@@ -3,9 +3,11 @@ package broker
 import (
 	"encoding/binary"
 	"errors"
+	"slices"
 	"testing"
 
 	"lockstep/internal/testkit/brokertest"
+	"lockstep/kafkawire"
 )
 
 // checkRange reads parts of a log. If the log starts above the requested offset, Range
@@ -80,4 +82,66 @@ func TestRange(t *testing.T) {
 	_, addr := brokertest.New(t)
 	createBig(t, addr, "ranged")
 	checkRange(t, addr, "ranged")
+}
+
+func TestLogBatches(t *testing.T) {
+	// tens returns a batch of ten offsets at each base offset.
+	tens := func(bases ...int64) (raw []byte) {
+		for _, base := range bases {
+			b := kafkawire.AppendFiller(nil, 10, 1<<61, 0, 0)
+			binary.BigEndian.PutUint64(b, uint64(base))
+			raw = append(raw, b...)
+		}
+		return raw
+	}
+	cut := tens(0, 10)
+	cut = cut[:len(cut)-1]
+
+	for _, c := range []struct {
+		name      string
+		from, to  int64
+		responses [][]byte // a further read fails with ErrNoBatch
+		stopAfter int      // batches; 0 means that the loop does not break
+		reads     []int64
+		bases     []int64
+		err       error
+	}{
+		{name: "empty range", from: 5, to: 5},
+		{name: "begins and ends inside batches", from: 5, to: 25, responses: [][]byte{tens(0, 10), tens(20, 30)}, reads: []int64{5, 20}, bases: []int64{0, 10, 20}},
+		{name: "gap across the end", to: 25, responses: [][]byte{tens(0, 40, 50)}, reads: []int64{0}, bases: []int64{0, 40}},
+		{name: "empty read", to: 99, responses: [][]byte{tens(0), nil}, reads: []int64{0, 10}, bases: []int64{0}},
+		{name: "failed read", to: 99, responses: [][]byte{tens(0)}, reads: []int64{0, 10}, bases: []int64{0}, err: ErrNoBatch},
+		{name: "cut batch", to: 99, responses: [][]byte{cut}, reads: []int64{0}, bases: []int64{0}, err: kafkawire.ErrMalformed},
+		{name: "earlier batch", to: 99, responses: [][]byte{tens(0), tens(0)}, reads: []int64{0, 10}, bases: []int64{0}, err: errEarlierBatch},
+		{name: "break", to: 99, responses: [][]byte{tens(0, 10)}, stopAfter: 1, reads: []int64{0}, bases: []int64{0}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			var reads, bases []int64
+			read := func(from int64) ([]byte, error) {
+				reads = append(reads, from)
+				if len(reads) > len(c.responses) {
+					return nil, ErrNoBatch
+				}
+				return c.responses[len(reads)-1], nil
+			}
+
+			var failure error
+			for b, err := range LogBatches(c.from, c.to, read) {
+				if failure != nil {
+					t.Fatalf("the iteration continues after %v", failure)
+				}
+				failure = err
+				if err != nil {
+					continue
+				}
+				bases = append(bases, b.BaseOffset())
+				if len(bases) == c.stopAfter {
+					break
+				}
+			}
+			if !slices.Equal(reads, c.reads) || !slices.Equal(bases, c.bases) || !errors.Is(failure, c.err) {
+				t.Errorf("reads at %v, batches at %v, error %v; want %v, %v, %v", reads, bases, failure, c.reads, c.bases, c.err)
+			}
+		})
+	}
 }

@@ -67,11 +67,7 @@ func abortedBatches(batches []byte, named []kmsg.FetchResponseTopicPartitionAbor
 		return cmp.Compare(a.FirstOffset, b.FirstOffset)
 	})
 	aborting := make(map[int64]bool)
-	for {
-		b, rest, err := kafkawire.ParseBatch(batches)
-		if err != nil { // the batches are complete, so this is the end of the input
-			return bases
-		}
+	for b := range kafkawire.WholeBatches(batches) {
 		for ; len(named) > 0 && named[0].FirstOffset <= b.BaseOffset()+int64(b.LastOffsetDelta()); named = named[1:] {
 			aborting[named[0].ProducerID] = true
 		}
@@ -80,26 +76,23 @@ func abortedBatches(batches []byte, named []kmsg.FetchResponseTopicPartitionAbor
 		} else if b.IsTransactional() && aborting[b.ProducerID()] {
 			bases = append(bases, b.BaseOffset())
 		}
-		batches = rest
 	}
+	return bases
 }
 
 // BatchesWithTxnStatus is Batches for a log with transactions.
 func (r *Reader) BatchesWithTxnStatus(ctx context.Context, topic string, partition int32, from, to int64, fn func(batch []byte, f TxnStatus) error) error {
-	for from < to {
-		raw, _, statuses, err := r.RangeWithTxnStatus(ctx, topic, partition, from, to, streamFetch)
-		if err != nil || len(raw) == 0 { // compaction removed the rest
+	var statuses TxnStatuses
+	read := func(from int64) (batches []byte, err error) {
+		batches, _, statuses, err = r.RangeWithTxnStatus(ctx, topic, partition, from, to, streamFetch)
+		return batches, err
+	}
+	for b, err := range LogBatches(from, to, read) {
+		if err != nil {
 			return err
 		}
-		for len(raw) > 0 {
-			b, rest, err := kafkawire.ParseBatch(raw)
-			if err == nil {
-				err = fn(b, statuses.Of(b))
-			}
-			if err != nil {
-				return fmt.Errorf("read batches of %s/%d from %d to %d: %w", topic, partition, from, to, err)
-			}
-			from, raw = b.BaseOffset()+int64(b.LastOffsetDelta())+1, rest
+		if err := fn(b, statuses.Of(b)); err != nil {
+			return fmt.Errorf("read batches of %s/%d from %d to %d: %w", topic, partition, max(from, b.BaseOffset()), to, err)
 		}
 	}
 	return nil

@@ -149,9 +149,8 @@ func (o *Object) Sections(frame int, encrypted []byte) (all []Section, err error
 			return nil, ErrDamaged
 		}
 		s := Section{TP: TP{f.Topic, int32(numbers[0])}, Run: numbers[1]}
-		for raw := plain[:numbers[2]]; len(raw) > 0; {
-			var b kafkawire.Batch
-			if b, raw, err = kafkawire.ParseBatch(raw); err != nil || !b.ChecksumOK() || b.LastOffsetDelta() < 0 {
+		for b, err := range kafkawire.Batches(plain[:numbers[2]]) {
+			if err != nil || !b.ChecksumOK() || b.LastOffsetDelta() < 0 {
 				return nil, ErrDamaged
 			}
 			s.Batches = append(s.Batches, b)

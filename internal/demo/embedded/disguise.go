@@ -66,9 +66,8 @@ func coordinatorEpoch(marker kafkawire.Batch) []byte { return marker[len(marker)
 
 // eachBatch calls fn with the whole batches in records, until it returns false. It returns their length.
 func eachBatch(records []byte, fn func(kafkawire.Batch) bool) (length int) {
-	for length < len(records) {
-		b, _, err := kafkawire.ParseBatch(records[length:])
-		if err != nil || !fn(b) {
+	for b := range kafkawire.WholeBatches(records) {
+		if !fn(b) {
 			break
 		}
 		length += len(b)

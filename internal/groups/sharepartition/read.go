@@ -132,9 +132,8 @@ const (
 // chunkOf parses raw up to the first batch that is corrupt, out of range or after a gap that ends above gapsEnd.
 func chunkOf(raw []byte, asked offsets, statuses *broker.TxnStatuses, gapsEnd int64) (*chunk, error) {
 	c := &chunk{offsets: offsets{First: asked.First, End: asked.First}, decided: statuses.Decided, bytes: chunkBytes + cap(raw)}
-	for {
-		b, rest, err := kafkawire.ParseBatch(raw)
-		if err != nil || !b.ChecksumOK() || b.Count() < 0 {
+	for b := range kafkawire.WholeBatches(raw) {
+		if !b.ChecksumOK() || b.Count() < 0 {
 			break
 		}
 		o := b.Offsets()
@@ -147,7 +146,7 @@ func chunkOf(raw []byte, asked offsets, statuses *broker.TxnStatuses, gapsEnd in
 				c.pieces, c.bytes = append(c.pieces, piece{records, batch}), c.bytes+pieceBytes
 			}
 		}
-		c.End, raw = o.End, rest
+		c.End = o.End
 	}
 	if c.End == c.First {
 		return nil, fmt.Errorf("the broker returns no intact batch at offset %d", asked.First)

@@ -89,18 +89,12 @@ func surveyTopic(ctx context.Context, b Broker, t broker.TopicInfo, size int64) 
 // extrapolate returns how many batches and records a log of that size has, if all of it is like the sample.
 func extrapolate(sample []byte, size int64) (batches, records int64) {
 	var bytes int
-	for {
-		b, rest, err := kafkawire.ParseBatch(sample)
-		if err != nil {
-			break
-		}
-
+	for b := range kafkawire.WholeBatches(sample) {
 		if !b.IsFiller() {
 			bytes += len(b)
 			batches++
 			records += int64(b.Count())
 		}
-		sample = rest
 	}
 
 	scale := float64(size) / float64(max(1, bytes))

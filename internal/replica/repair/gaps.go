@@ -60,9 +60,8 @@ func (f *Fetcher) FirstRecord(ctx context.Context, p Partition, from, to int64) 
 		case err != nil:
 			return 0, false, fmt.Errorf("read the broker's log at offset %d: %w", from, err)
 		}
-		for len(raw) > 0 {
-			var batch kafkawire.Batch
-			if batch, raw, err = kafkawire.ParseBatch(raw); err != nil {
+		for batch, err := range kafkawire.Batches(raw) {
+			if err != nil {
 				return 0, false, CauseCorrupt.Errorf("offset %d: the bytes there are not a valid batch: %v", from, err)
 			}
 			if base := batch.BaseOffset(); base < to && batch.Count() > 0 && !batch.IsFiller() {

@@ -108,10 +108,14 @@ func (f *Fetcher) afterFillers(ctx context.Context, p Partition, start, end int6
 			return start, nil // retention is deleting batches
 		case err != nil:
 			return 0, fmt.Errorf("look for the first record: %w", err)
+		case len(raw) == 0:
+			return at, nil
 		}
-		for more := true; more; more = len(raw) > 0 {
-			var b kafkawire.Batch
-			if b, raw, err = kafkawire.ParseBatch(raw); err != nil || partlog.Of(b).Kind != partlog.Filler || b.BaseOffset() > at || partlog.LastOffset(b) < at {
+		for b, malformed := range kafkawire.Batches(raw) {
+			if malformed != nil || partlog.Of(b).Kind != partlog.Filler {
+				return at, nil
+			}
+			if b.BaseOffset() > at || partlog.LastOffset(b) < at {
 				return at, nil
 			}
 			at = min(partlog.LastOffset(b)+1, end)

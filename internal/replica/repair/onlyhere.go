@@ -170,9 +170,8 @@ func (u *unservedKeys) read(ctx context.Context, from int64, maxBytes int32) (ba
 
 // intact returns the batches before the first damaged one. It removes the records from batches that other programs wrote.
 func (u *unservedKeys) intact(raw []byte, from, end int64) (batches []byte) {
-	for len(raw) > 0 {
-		b, rest, err := kafkawire.ParseBatch(raw)
-		if err != nil || !b.ChecksumOK() || partlog.LastOffset(b) < from || partlog.LastOffset(b) >= end {
+	for b := range kafkawire.WholeBatches(raw) {
+		if !b.ChecksumOK() || partlog.LastOffset(b) < from || partlog.LastOffset(b) >= end {
 			break
 		}
 
@@ -182,7 +181,6 @@ func (u *unservedKeys) intact(raw []byte, from, end int64) (batches []byte) {
 			batches = kafkawire.AppendEmptied(batches, b)
 		}
 		from = partlog.LastOffset(b) + 1
-		raw = rest
 	}
 	return batches
 }

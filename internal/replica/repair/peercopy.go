@@ -100,8 +100,7 @@ func (pc *peerCopy) handleEndOfPeerLog(ctx context.Context, response *copyRespon
 
 // takeAll validates and buffers the batches of one response.
 func (pc *peerCopy) takeAll(ctx context.Context, response *copyResponse) error {
-	for raw := response.batches; len(raw) > 0; {
-		b, rest, err := kafkawire.ParseBatch(raw)
+	for b, err := range kafkawire.Batches(response.batches) {
 		if err != nil {
 			return badPeerLogf("the bytes at offset %d are not a valid batch: %v", pc.nextAsk, err)
 		}
@@ -122,7 +121,6 @@ func (pc *peerCopy) takeAll(ctx context.Context, response *copyResponse) error {
 		}
 		pc.nextAsk = behind
 		pc.gapBelow = false
-		raw = rest
 	}
 	return nil
 }

@@ -157,11 +157,7 @@ type sample struct{ offsets, cost, bytes, end int64 }
 
 // sampleOf measures batches by their headers, before they are validated. Offset gaps count too, because fillers are written for them.
 func sampleOf(raw []byte) (s sample) {
-	for len(raw) > 0 {
-		b, rest, err := kafkawire.ParseBatch(raw)
-		if err != nil {
-			break
-		}
+	for b := range kafkawire.WholeBatches(raw) {
 		from := b.BaseOffset()
 		end := partlog.LastOffset(b) + 1
 		if s.offsets > 0 {
@@ -171,7 +167,6 @@ func sampleOf(raw []byte) (s sample) {
 			break
 		}
 		s = sample{s.offsets + end - from, s.cost + throttle.Cost(len(b), end-from), s.bytes + int64(len(b)), end}
-		raw = rest
 	}
 	return s
 }

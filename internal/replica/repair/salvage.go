@@ -169,15 +169,13 @@ func (f *Fetcher) readIntact(ctx context.Context, p Partition, r *reading, want 
 			return 0, err
 		}
 		gaps := p.Gaps()
-		for raw = p.AsCommitted(raw); len(raw) > 0; {
-			b, rest, malformed := kafkawire.ParseBatch(raw)
+		for b, malformed := range kafkawire.Batches(p.AsCommitted(raw)) {
 			if malformed != nil {
 				return r.Offset, nil
 			}
 			if fault := r.checkBatch(p.TP(), b, want, to, gaps); fault != nil {
 				return min(fault.offset, r.Offset), nil
 			}
-			raw = rest
 		}
 	}
 	return to, nil

@@ -272,14 +272,13 @@ func (s *Scrubber) readOn(ctx context.Context, sl *scrubbedLog, want *fsm.Partit
 			r.Offset = to
 			r.chained = false
 		}
-		for gaps := p.Gaps(); len(raw) > 0; {
-			b, rest, err := kafkawire.ParseBatch(raw)
+		gaps := p.Gaps()
+		for b, err := range kafkawire.Batches(raw) {
 			if err != nil {
 				return newFinding(CauseCorrupt, r.Offset, "the bytes there are not a valid batch: %v", err), nil
 			}
 			if partlog.LastOffset(b) < r.Offset && b.LastOffsetDelta() >= 0 && r.first {
-				raw = rest // a whole batch below the log start
-				continue
+				continue // a whole batch below the log start
 			}
 			if f := r.checkBatch(p.TP(), b, want, to, gaps); f != nil {
 				return f, nil
@@ -287,7 +286,6 @@ func (s *Scrubber) readOn(ctx context.Context, sl *scrubbedLog, want *fsm.Partit
 			if !r.chained || r.anchor == r.Offset {
 				sl.saved = *r
 			}
-			raw = rest
 		}
 	}
 	return nil, nil

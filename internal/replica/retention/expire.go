@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
+	"lockstep/internal/broker"
 	"lockstep/kafkawire"
 )
 
@@ -290,32 +290,26 @@ func size(pieces []piece) (bytes int64) {
 // read calls visit for the local broker's batches between two offsets, until it returns false. It returns the offset after the
 // last batch that visit accepted.
 func (x *expiry) read(ctx context.Context, from, to int64, visit func(kafkawire.Batch) bool) (int64, error) {
-	for most := int32(firstBytes); from < to; most = readBytes {
+	most := int32(firstBytes)
+	fetch := func(from int64) ([]byte, error) {
 		if x.budget <= 0 {
-			return from, errMore
+			return nil, errMore
 		}
 		raw, _, err := x.broker.Range(ctx, x.topic, x.tp.Partition, from, x.end, most)
 		x.budget -= int64(len(raw))
+		most = readBytes
+		return raw, err // it is empty if compaction removed the rest, or the broker has just lost it
+	}
+	for b, err := range broker.LogBatches(from, to, fetch) {
 		switch {
 		case err != nil:
 			return from, err
-		case len(raw) == 0: // compaction removed the rest, or the broker has just lost it
+		case b.BaseOffset() >= to:
+			return to, nil
+		case !visit(b):
 			return from, nil
 		}
-		for len(raw) > 0 && from < to {
-			b, rest, err := kafkawire.ParseBatch(raw)
-			if err != nil {
-				return from, fmt.Errorf("read the batch at offset %d: %w", from, err)
-			}
-			if b.BaseOffset() >= to {
-				return to, nil
-			}
-			if !visit(b) {
-				return from, nil
-			}
-			from = partlog.LastOffset(b) + 1
-			raw = rest
-		}
+		from = b.Offsets().End
 	}
 	return from, nil
 }

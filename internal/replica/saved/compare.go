@@ -202,14 +202,12 @@ func (c *comparison) readPeer(ctx context.Context, offset int64) error {
 		c.peer.to = math.MaxInt64
 	}
 
-	for raw := got.Batches; len(raw) > 0; {
-		b, rest, err := kafkawire.ParseBatch(raw)
+	for b, err := range kafkawire.Batches(got.Batches) {
 		if err != nil {
 			return err
 		}
 		c.peer.batches = append(c.peer.batches, b)
 		c.peer.to = partlog.LastOffset(b) + 1
-		raw = rest
 	}
 	return nil
 }

@@ -151,14 +151,12 @@ func (p *partitionSearch) batchesAt(ctx context.Context, offset, end int64) (bat
 		return nil, err
 	}
 
-	for len(raw) > 0 {
-		b, rest, err := kafkawire.ParseBatch(raw)
+	for b, err := range kafkawire.Batches(raw) {
 		if err != nil {
 			p.unreadable = true
 			break
 		}
 		batches = append(batches, b)
-		raw = rest
 	}
 	return batches, nil
 }

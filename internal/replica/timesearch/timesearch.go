@@ -11,13 +11,13 @@ package timesearch
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
+	"lockstep/internal/broker"
 	"lockstep/kafkawire"
 )
 
@@ -102,31 +102,26 @@ type search struct {
 
 // read looks for the record between two offsets, in about budget bytes.
 func (s *search) read(ctx context.Context, from, to, budget int64) error {
-	for most := int64(firstBytes); from < to; most = readBytes {
+	most := int64(firstBytes)
+	fetch := func(from int64) ([]byte, error) {
 		if budget <= 0 {
 			s.found.Partial = true
-			return nil
+			return nil, nil
 		}
 		raw, _, err := s.broker.Range(ctx, s.Topic, s.Partition, from, to, int32(min(most, budget)))
-		if err != nil || len(raw) == 0 { // compaction removed the rest, or it is not acknowledged yet
+		budget -= int64(len(raw))
+		most = readBytes
+		return raw, err // it is empty if compaction removed the rest, or the rest is not acknowledged yet
+	}
+	for b, err := range broker.LogBatches(from, to, fetch) {
+		if err == nil && b.MaxTimestamp() >= s.ms && holdsRecords(b) {
+			err = s.lookInto(b, from, to)
+		}
+		if err != nil || s.found.Offset >= 0 {
 			return err
 		}
-		budget -= int64(len(raw))
-		for len(raw) > 0 {
-			b, rest, err := kafkawire.ParseBatch(raw)
-			if err == nil && partlog.LastOffset(b) < from {
-				err = errors.New("the broker returned an earlier batch")
-			}
-			if err == nil && b.MaxTimestamp() >= s.ms && holdsRecords(b) {
-				err = s.lookInto(b, from, to)
-			}
-			if err != nil || s.found.Offset >= 0 {
-				return err
-			}
-			from = partlog.LastOffset(b) + 1
-			raw = rest
-			s.next = from
-		}
+		from = b.Offsets().End
+		s.next = from
 	}
 	return nil
 }
