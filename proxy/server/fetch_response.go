@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -101,7 +102,7 @@ type patchedResponse struct {
 // needsBroker reports whether the client's response depends on another request to the broker.
 func (a patchedResponse) needsBroker() bool { return a.outOfRange || a.passedOver }
 
-// patchResponse fixes error codes, epochs and offsets in place, and decodes the response only if more must change.
+// patchResponse corrects each partition in place, and decodes the response only if more must change.
 func (f *fetchState) patchResponse(raw []byte) (a patchedResponse, err error) {
 	_, body, err := kafkawire.ParseResponseHeader(f.r.Key, f.version, raw)
 	if err != nil {
@@ -110,8 +111,12 @@ func (f *fetchState) patchResponse(raw []byte) (a patchedResponse, err error) {
 	a.reencode = f.partial || !f.sameEncoding() || f.compacted && f.parts.any((*fetchPart).awaitsGap)
 	room := int(f.req.MaxBytes) - len(body)
 	resp, err := kafkawire.WalkFetchResponse(f.version, body, func(p *kafkawire.FetchResponsePartition) {
-		f.patchRecords(p, room, &a)
-		patchCodes(p, &a)
+		a.first = cmp.Or(a.first, p.ErrorCode())
+		a.outOfRange = a.outOfRange || p.ErrorCode() == kerr.OffsetOutOfRange.Code
+		a.records = a.records || len(p.Records) > 0
+		if asked := f.correct(p); asked != nil {
+			f.noteRemainingWork(asked, p, room, &a)
+		}
 	})
 	if err != nil {
 		return a, err
@@ -126,51 +131,42 @@ func (f *fetchState) patchResponse(raw []byte) (a patchedResponse, err error) {
 	return a, kafkawire.ReadResponse(a.decoded, body)
 }
 
-// patchRecords fixes a partition's log start offset and batches in place, and notes in a what is left to do. room is the unused
-// part of the request's max_bytes.
-func (f *fetchState) patchRecords(p *kafkawire.FetchResponsePartition, room int, a *patchedResponse) {
-	if len(p.Records) > 0 {
-		a.records = true
-	}
-	needsPatch := f.compacted || f.deleted || f.epochs || f.small
-	if !needsPatch {
-		return
+// correct makes a partition of the broker's response true of the cluster, and not only of the broker. It works in place, and it
+// sees every partition, whether the response is then relayed, decoded or streamed. Any correction that keeps the response's length
+// and needs no further request belongs here. A streamed partition has no records yet, so mayStream must refuse a request whose
+// records need more than kafkawire.FetchStream does.
+//
+// It returns the requested partition, or nil if the request has none that needs a closer look.
+func (f *fetchState) correct(p *kafkawire.FetchResponsePartition) *fetchPart {
+	p.SetErrorCode(brokerCode(p.ErrorCode()))
+	p.SetPreferredReadReplica(-1)
+
+	needsLookup := f.compacted || f.deleted || f.epochs || f.small
+	if !needsLookup {
+		return nil
 	}
 	asked := f.find(string(p.Topic), p.Partition)
 	if asked == nil {
-		return
-	}
-
-	if !a.reencode && len(p.Records) > 0 && f.mayHaveFillers(asked) {
-		a.reencode = kafkawire.HasHidden(p.Records)
+		return nil
 	}
 	p.RaiseLogStart(asked.start)
 	f.restoreAppendTime(asked, p.Records)
+	asked.showEpoch(p.Records)
+	return asked
+}
+
+// noteRemainingWork notes in a what a partition needs that cannot be done in place. room is the unused part of the request's
+// max_bytes.
+func (f *fetchState) noteRemainingWork(asked *fetchPart, p *kafkawire.FetchResponsePartition, room int, a *patchedResponse) {
+	if !a.reencode && len(p.Records) > 0 && f.mayHaveFillers(asked) {
+		a.reencode = kafkawire.HasHidden(p.Records)
+	}
 	if _, oversized := kafkawire.Oversized(p.Records, asked.limit); oversized {
 		a.reencode = true
 	}
 	if !a.passedOver && p.ErrorCode() == 0 {
 		stable, end := p.Ends()
 		a.passedOver = f.passedOver(asked, p.Records, ends{stable, end}, room)
-	}
-	asked.showEpoch(p.Records)
-}
-
-// patchCodes translates a partition's error and removes the broker's preferred read replica, in place. It notes the error in a.
-func patchCodes(p *kafkawire.FetchResponsePartition, a *patchedResponse) {
-	code := p.ErrorCode()
-	if a.first == 0 {
-		a.first = code
-	}
-	switch code {
-	case 0:
-	case kerr.OffsetOutOfRange.Code:
-		a.outOfRange = true
-	default:
-		p.SetErrorCode(brokerCode(code))
-	}
-	if p.PreferredReadReplica() >= 0 {
-		p.SetPreferredReadReplica(-1)
 	}
 }
 
@@ -192,8 +188,8 @@ func (f *fetchState) send(resp *kmsg.FetchResponse) {
 	f.r.Reply(resp)
 }
 
-// finishResponse removes the broker's own node ids and epochs from its response, verifies OFFSET_OUT_OF_RANGE, cuts oversized
-// merged batches (fetch_cut.go), and adds the partitions that this node does not serve.
+// finishResponse does what correct could not do before the response was decoded. It removes the broker's own node ids and epochs,
+// verifies OFFSET_OUT_OF_RANGE, cuts oversized merged batches (fetch_cut.go), and adds the partitions that this node does not serve.
 func (f *fetchState) finishResponse(resp *kmsg.FetchResponse) *kmsg.FetchResponse {
 	if resp.ErrorCode != 0 { // the broker sees no fetch session, so the error is not about the client's
 		return f.failed(upstream.ErrGarbage)
@@ -209,11 +205,16 @@ func (f *fetchState) finishResponse(resp *kmsg.FetchResponse) *kmsg.FetchRespons
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
 			asked := f.find(t.Topic, p.Partition)
-			f.correctOffsets(asked, p)
-			f.restoreAppendTime(asked, p.RecordBatches)
+			if p.ErrorCode == kerr.OffsetOutOfRange.Code {
+				code, start := f.outOfRange(asked)
+				p.ErrorCode = code
+				if start >= 0 {
+					p.LogStartOffset = start
+				}
+			}
+			// hideFillers and withinLimit may make new batches, which correct has not seen.
 			p.RecordBatches = f.shown(asked, asked.withinLimit(p.RecordBatches))
 
-			p.PreferredReadReplica = -1
 			p.DivergingEpoch = clean.DivergingEpoch
 			p.CurrentLeader = clean.CurrentLeader
 			p.SnapshotID = clean.SnapshotID
@@ -221,28 +222,6 @@ func (f *fetchState) finishResponse(resp *kmsg.FetchResponse) *kmsg.FetchRespons
 		}
 	}
 	return f.addOthers(resp)
-}
-
-// correctOffsets makes a partition's error and offsets true of the cluster, and not only of the broker. asked may be nil.
-func (f *fetchState) correctOffsets(asked *fetchPart, p *kmsg.FetchResponseTopicPartition) {
-	p.ErrorCode = brokerCode(p.ErrorCode)
-	if p.ErrorCode == kerr.OffsetOutOfRange.Code {
-		code, start := f.outOfRange(asked)
-		p.ErrorCode = code
-		if start >= 0 {
-			p.LogStartOffset = start
-		}
-	}
-	if asked == nil || p.ErrorCode != 0 {
-		return
-	}
-
-	if p.LogStartOffset >= 0 {
-		p.LogStartOffset = max(p.LogStartOffset, asked.start)
-	}
-	if p.LastStableOffset >= 0 {
-		p.LastStableOffset = max(p.LastStableOffset, asked.start)
-	}
 }
 
 // restoreAppendTime restores the timestamp type LogAppendTime, in place, in batches that lost it to compaction.

@@ -65,24 +65,17 @@ func (f *fetchState) respondStream(head []byte, size int, rest *upstream.Stream)
 	return r.slot.finishStream(header, size+f.named.growth, rest, pass)
 }
 
-// visitStreamed patches one partition of a streamed response, on the connection's writer goroutine.
+// visitStreamed corrects one partition of a streamed response, on the connection's writer goroutine. The partition's records have
+// not arrived yet, so the stream sets their leader epoch.
 func (f *fetchState) visitStreamed(p *kafkawire.FetchResponsePartition) (epoch int32) {
-	var asked *fetchPart
-	if f.deleted || f.epochs { // only then may its log start or leader epoch need a patch
-		asked = f.find(string(p.Topic), p.Partition)
-	}
-	if asked != nil {
-		p.RaiseLogStart(asked.start)
-	}
-	code := brokerCode(p.ErrorCode())
-	if code == kerr.OffsetOutOfRange.Code {
+	asked := f.correct(p)
+	if p.ErrorCode() == kerr.OffsetOutOfRange.Code {
 		// Verifying the error (outOfRange) needs the broker connection, which is busy. Make the client retry, unstreamed.
-		code = kerr.NotLeaderForPartition.Code
+		p.SetErrorCode(kerr.NotLeaderForPartition.Code)
 		f.r.c.clientState.fetches.noStreamUntil.Store(time.Now().Add(streamPause).UnixNano())
 	}
-	p.SetErrorCode(code)
 	if f.r.slot.code == 0 {
-		f.r.slot.code = code
+		f.r.slot.code = p.ErrorCode()
 	}
 	return asked.batchEpoch()
 }
