@@ -162,7 +162,7 @@ func brokerACLs(ctx context.Context, r *client.Request, f *aclFilter) ([]kafkawi
 	req.Host = f.Host
 	req.Operation = f.Operation
 	req.PermissionType = f.PermissionType
-	resp, err := client.AskInternal[*kmsg.DescribeACLsResponse](ctx, r, req)
+	resp, err := r.AskInternal[*kmsg.DescribeACLsResponse](ctx, req)
 	if err != nil {
 		r.NoteBroker(err)
 		return nil, rights.ErrPermissionsUnknown

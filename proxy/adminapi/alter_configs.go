@@ -223,7 +223,7 @@ func (c *configChange) ask(ctx context.Context, resources []*alteredResource, br
 		req = replacing
 	}
 	req.SetVersion(c.r.Version)
-	resp, err := client.AskInternal[kmsg.Response](ctx, c.r, req)
+	resp, err := c.r.AskInternal[kmsg.Response](ctx, req)
 	if err != nil {
 		c.fail(resources, err)
 		return

@@ -76,7 +76,7 @@ func describeClientQuotas(r *client.Request, req *kmsg.DescribeClientQuotasReque
 func validateQuotas(ctx context.Context, r *client.Request, req *kmsg.AlterClientQuotasRequest) map[string]*proxy.KafkaError {
 	brokerReq := *req
 	brokerReq.ValidateOnly = true
-	resp, err := client.AskInternal[*kmsg.AlterClientQuotasResponse](ctx, r, &brokerReq)
+	resp, err := r.AskInternal[*kmsg.AlterClientQuotasResponse](ctx, &brokerReq)
 	if err != nil {
 		r.NoteBroker(err)
 		return nil

@@ -67,7 +67,7 @@ func describeConfigs(r *client.Request, req *kmsg.DescribeConfigsRequest) (kmsg.
 		return resp, nil
 	}
 	awaitTopics(r, topics)
-	got, err := client.Ask[*kmsg.DescribeConfigsResponse](r, &brokerReq)
+	got, err := r.Ask[*kmsg.DescribeConfigsResponse](&brokerReq)
 	if err != nil {
 		return nil, r.BrokerFailed(err)
 	}
@@ -238,7 +238,7 @@ func brokerNodeID(r *client.Request) (string, error) {
 	req.Topics = []kmsg.MetadataRequestTopic{} // none; null would be all
 	ctx, cancel := context.WithTimeout(r.Context, r.BrokerTimeout)
 	defer cancel()
-	resp, err := client.AskInternal[*kmsg.MetadataResponse](ctx, r, req)
+	resp, err := r.AskInternal[*kmsg.MetadataResponse](ctx, req)
 	if err != nil {
 		return "", err
 	}

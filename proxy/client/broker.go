@@ -20,7 +20,7 @@ type brokerResult[T kmsg.Response] struct {
 
 // Ask sends the broker a request on the client's behalf, and waits for the response. req's version must be set. The broker's
 // response counts against the client's memory budget until the client's response is written.
-func Ask[T kmsg.Response](r *Request, req kmsg.Request) (T, error) {
+func (r *Request) Ask[T kmsg.Response](req kmsg.Request) (T, error) {
 	frame, err := r.frameOf(req)
 	if err != nil {
 		var none T
@@ -45,7 +45,7 @@ func Ask[T kmsg.Response](r *Request, req kmsg.Request) (T, error) {
 
 // AskInternal sends the broker a request of the node's own, and waits for the response or the
 // end of ctx. It must not be called from the goroutine that reads the broker's responses.
-func AskInternal[T kmsg.Response](ctx context.Context, r *Request, req kmsg.Request) (T, error) {
+func (r *Request) AskInternal[T kmsg.Response](ctx context.Context, req kmsg.Request) (T, error) {
 	var none T
 	frame, err := r.frameOf(req)
 	if err != nil {

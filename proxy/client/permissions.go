@@ -30,9 +30,9 @@ func (r *Request) Probe(ctx context.Context, req kmsg.Request) (kmsg.Response, e
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	resp, err := AskInternal[kmsg.Response](ctx, r, req)
+	resp, err := r.AskInternal[kmsg.Response](ctx, req)
 	if errors.Is(err, upstream.ErrLeadershipLost) && ctx.Err() == nil {
-		resp, err = AskInternal[kmsg.Response](ctx, r, req)
+		resp, err = r.AskInternal[kmsg.Response](ctx, req)
 	}
 	return resp, err
 }
@@ -70,7 +70,7 @@ func PassThrough(r *Request, req kmsg.Request, op rights.Operations) (kmsg.Respo
 	case denied != nil:
 		return Refuse(req, denied), nil
 	}
-	resp, err := Ask[kmsg.Response](r, req)
+	resp, err := r.Ask[kmsg.Response](req)
 	if err != nil {
 		return nil, r.BrokerFailed(err)
 	}

@@ -97,7 +97,7 @@ type Handler func(*Request) (kmsg.Response, error)
 // Handle returns the handler of an API whose requests are decoded.
 func Handle[T kmsg.Request](serve func(*Request, T) (kmsg.Response, error)) Handler {
 	return func(r *Request) (kmsg.Response, error) {
-		req, err := Parse[T](r)
+		req, err := r.Parse[T]()
 		if err != nil {
 			return nil, err
 		}
@@ -139,7 +139,7 @@ func (v *Violation) Error() string {
 func (v *Violation) Unwrap() error { return v.Err }
 
 // Parse decodes the request's body. Its error is a Violation: like Kafka, the node closes the connection on a malformed request.
-func Parse[T kmsg.Request](r *Request) (T, error) {
+func (r *Request) Parse[T kmsg.Request]() (T, error) {
 	var none T
 	req, err := kafkawire.ParseRequest(r.RequestHeader, r.Body)
 	if err != nil {

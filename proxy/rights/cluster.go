@@ -22,7 +22,7 @@ var errNotLoggedIn = errors.New("authentication is not finished")
 
 // Admitted returns why the broker does not serve this client at all, or nil.
 func (c Checker) Admitted(ctx context.Context) error {
-	resp, err := askWithoutACLCheck[*kmsg.MetadataResponse](ctx, c, metadataVersion, noTopics())
+	resp, err := c.askWithoutACLCheck[*kmsg.MetadataResponse](ctx, metadataVersion, noTopics())
 	if err == nil && resp.ClusterID == nil && len(resp.Brokers) == 0 {
 		// Metadata has no top-level error code, so Kafka reports ILLEGAL_SASL_STATE as an empty response.
 		return errNotLoggedIn
@@ -41,7 +41,7 @@ func (c Checker) ClusterOperations(ctx context.Context) (Operations, error) {
 	if !ok {
 		req := noTopics()
 		req.IncludeClusterAuthorizedOperations = true
-		resp, err := ask[*kmsg.MetadataResponse](ctx, c, metadataVersion, req)
+		resp, err := c.ask[*kmsg.MetadataResponse](ctx, metadataVersion, req)
 		if err != nil {
 			return NoOperations, c.unknown(err).cause
 		}
@@ -90,7 +90,7 @@ func (c Checker) AlterCluster(ctx context.Context) Decision {
 // AlterACLs checks whether the client may alter ACLs. A broker without an authorizer denies it with SECURITY_DISABLED.
 func (c Checker) AlterACLs(ctx context.Context) Decision {
 	req := kafkawire.MayIAlterACLs()
-	resp, err := ask[*kmsg.DeleteACLsResponse](ctx, c, req.Version, req)
+	resp, err := c.ask[*kmsg.DeleteACLsResponse](ctx, req.Version, req)
 	switch {
 	case err != nil:
 		return c.unknown(err)

@@ -52,7 +52,7 @@ func (c Checker) askConfigs(ctx context.Context, op Operations, kind kmsg.Config
 	}
 	codes := make(map[string]int16, len(names))
 	if op == DescribeConfigs {
-		resp, err := ask[*kmsg.DescribeConfigsResponse](ctx, c, 1, describe)
+		resp, err := c.ask[*kmsg.DescribeConfigsResponse](ctx, 1, describe)
 		if err != nil {
 			return nil, err
 		}
@@ -61,7 +61,7 @@ func (c Checker) askConfigs(ctx context.Context, op Operations, kind kmsg.Config
 		}
 		return codes, nil
 	}
-	resp, err := ask[*kmsg.IncrementalAlterConfigsResponse](ctx, c, 0, alter)
+	resp, err := c.ask[*kmsg.IncrementalAlterConfigsResponse](ctx, 0, alter)
 	if err != nil {
 		return nil, err
 	}

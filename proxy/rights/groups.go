@@ -67,7 +67,7 @@ func (c Checker) Groups(ctx context.Context, op Operations, names []string) Deci
 // askGroups fills in the broker's decisions, as far as it responds.
 func (c Checker) askGroups(ctx context.Context, op Operations, names []string, decisions map[string]Decision) error {
 	if op == Describe && len(names) > 0 {
-		resp, err := ask[*kmsg.DescribeGroupsResponse](ctx, c, 3, &kmsg.DescribeGroupsRequest{Groups: names})
+		resp, err := c.ask[*kmsg.DescribeGroupsResponse](ctx, 3, &kmsg.DescribeGroupsRequest{Groups: names})
 		if err != nil {
 			return err
 		}
@@ -78,14 +78,14 @@ func (c Checker) askGroups(ctx context.Context, op Operations, names []string, d
 	}
 	for _, name := range names {
 		if op == Delete { // the request names no topic, so nothing is deleted
-			resp, err := ask[*kmsg.OffsetDeleteResponse](ctx, c, 0, &kmsg.OffsetDeleteRequest{Group: name})
+			resp, err := c.ask[*kmsg.OffsetDeleteResponse](ctx, 0, &kmsg.OffsetDeleteRequest{Group: name})
 			if err != nil {
 				return err
 			}
 			decisions[name] = c.read(resp.ErrorCode, nil, afterDelete)
 			continue
 		}
-		resp, err := ask[*kmsg.HeartbeatResponse](ctx, c, 0, &kmsg.HeartbeatRequest{Group: name, Generation: -1}) // of no member
+		resp, err := c.ask[*kmsg.HeartbeatResponse](ctx, 0, &kmsg.HeartbeatRequest{Group: name, Generation: -1}) // of no member
 		if err != nil {
 			return err
 		}
@@ -98,7 +98,7 @@ func (c Checker) askGroups(ctx context.Context, op Operations, names []string, d
 // for responses, never for access decisions.
 func (c Checker) GroupOperations(ctx context.Context, names []string) func(name string) Operations {
 	allowed := make(map[string]Operations, len(names))
-	resp, err := ask[*kmsg.DescribeGroupsResponse](ctx, c, 3, &kmsg.DescribeGroupsRequest{Groups: names, IncludeAuthorizedOperations: true})
+	resp, err := c.ask[*kmsg.DescribeGroupsResponse](ctx, 3, &kmsg.DescribeGroupsRequest{Groups: names, IncludeAuthorizedOperations: true})
 	hosts := c.Hosts(ctx)
 	if err != nil {
 		c.Broker.NoteBroker(err)

@@ -80,7 +80,7 @@ func (c Checker) Principal(ctx context.Context) (string, error) {
 		return "", nil
 	}
 	req := kafkawire.WhoAmI()
-	resp, err := askWithoutACLCheck[*kmsg.CreateDelegationTokenResponse](ctx, c, req.Version, req)
+	resp, err := c.askWithoutACLCheck[*kmsg.CreateDelegationTokenResponse](ctx, req.Version, req)
 	if err != nil {
 		return "", err
 	}

@@ -157,7 +157,7 @@ func (c Checker) list(ctx context.Context) (*listing, error) {
 func (c Checker) addTopics(ctx context.Context, l *listing) error {
 	l.shown = make(map[string]operations)
 	l.hidden = maps.Clone(c.brokerTopics(ctx, time.Now().Add(-maxTopicsAge)))
-	resp, err := ask[*kmsg.MetadataResponse](ctx, c, metadataVersion, &kmsg.MetadataRequest{IncludeTopicAuthorizedOperations: true})
+	resp, err := c.ask[*kmsg.MetadataResponse](ctx, metadataVersion, &kmsg.MetadataRequest{IncludeTopicAuthorizedOperations: true})
 	if err != nil {
 		return err
 	}

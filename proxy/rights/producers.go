@@ -18,7 +18,7 @@ func (c Checker) ProducerID(ctx context.Context) Decision {
 	if !c.Authorizes {
 		return yes
 	}
-	resp, err := ask[*kmsg.InitProducerIDResponse](ctx, c, 1, kmsg.NewPtrInitProducerIDRequest())
+	resp, err := c.ask[*kmsg.InitProducerIDResponse](ctx, 1, kmsg.NewPtrInitProducerIDRequest())
 	if err != nil {
 		return c.unknown(err)
 	}
@@ -47,7 +47,7 @@ func (c Checker) WriteTransaction(ctx context.Context, id string) Decision {
 	now := time.Now()
 	v := yes
 	if _, known := c.transactions.get(key, now, c.aclsChanged()); !known {
-		resp, err := ask[*kmsg.EndTxnResponse](ctx, c, 0, &kmsg.EndTxnRequest{TransactionalID: id, ProducerID: -1, ProducerEpoch: -1})
+		resp, err := c.ask[*kmsg.EndTxnResponse](ctx, 0, &kmsg.EndTxnRequest{TransactionalID: id, ProducerID: -1, ProducerEpoch: -1})
 		if err != nil {
 			return c.unknown(err)
 		}
@@ -83,7 +83,7 @@ func (c Checker) DescribeTransactions(ctx context.Context, ids []string) Decisio
 		for size := 0; n < len(missing) && size < maxAskedBytes; n++ {
 			size += 1 + len(missing[n])
 		}
-		resp, err := ask[*kmsg.DescribeTransactionsResponse](ctx, c, 0, &kmsg.DescribeTransactionsRequest{TransactionalIDs: missing[:n]})
+		resp, err := c.ask[*kmsg.DescribeTransactionsResponse](ctx, 0, &kmsg.DescribeTransactionsRequest{TransactionalIDs: missing[:n]})
 		if err != nil {
 			vs.rest = c.unknown(err)
 			break
@@ -102,7 +102,7 @@ func (c Checker) DescribeTransactions(ctx context.Context, ids []string) Decisio
 func (c Checker) findCoordinators(ctx context.Context, ids []string, vs Decisions) Decisions {
 	const ofTransaction = 1
 	for _, id := range ids {
-		resp, err := ask[*kmsg.FindCoordinatorResponse](ctx, c, 1, &kmsg.FindCoordinatorRequest{CoordinatorKey: id, CoordinatorType: ofTransaction})
+		resp, err := c.ask[*kmsg.FindCoordinatorResponse](ctx, 1, &kmsg.FindCoordinatorRequest{CoordinatorKey: id, CoordinatorType: ofTransaction})
 		if err != nil {
 			vs.rest = c.unknown(err)
 			break

@@ -208,16 +208,16 @@ func (c Checker) unknown(cause error) Decision {
 }
 
 // ask sends a probe. The response of a broker with outdated ACLs is neither used nor cached.
-func ask[T kmsg.Response](ctx context.Context, j Checker, version int16, req kmsg.Request) (T, error) {
-	outdated := j.Ready(ctx)
-	resp, err := askWithoutACLCheck[T](ctx, j, version, req) // if the broker is down, that is the cause
+func (c Checker) ask[T kmsg.Response](ctx context.Context, version int16, req kmsg.Request) (T, error) {
+	outdated := c.Ready(ctx)
+	resp, err := c.askWithoutACLCheck[T](ctx, version, req) // if the broker is down, that is the cause
 	return resp, cmp.Or(err, outdated)
 }
 
 // askWithoutACLCheck is for probes whose response depends on no ACL.
-func askWithoutACLCheck[T kmsg.Response](ctx context.Context, j Checker, version int16, req kmsg.Request) (T, error) {
+func (c Checker) askWithoutACLCheck[T kmsg.Response](ctx context.Context, version int16, req kmsg.Request) (T, error) {
 	req.SetVersion(version)
-	got, err := j.Broker.Probe(ctx, req)
+	got, err := c.Broker.Probe(ctx, req)
 	resp, ok := got.(T)
 	if err == nil && !ok {
 		err = errNotInResponse

@@ -107,7 +107,7 @@ func (c Checker) learnTopics(ctx context.Context, names []string, allowed map[st
 	if len(asked) == 0 {
 		return nil
 	}
-	resp, err := ask[*kmsg.MetadataResponse](ctx, c, metadataVersion, &kmsg.MetadataRequest{Topics: asked, IncludeTopicAuthorizedOperations: true})
+	resp, err := c.ask[*kmsg.MetadataResponse](ctx, metadataVersion, &kmsg.MetadataRequest{Topics: asked, IncludeTopicAuthorizedOperations: true})
 	if err != nil {
 		return err
 	}
@@ -158,7 +158,7 @@ func (c Checker) CreateTopics(ctx context.Context, names []string, timeout time.
 	for _, name := range distinct(names) {
 		req.Topics = append(req.Topics, kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: 1, ReplicationFactor: 1})
 	}
-	resp, err := ask[*kmsg.CreateTopicsResponse](ctx, c, 2, req)
+	resp, err := c.ask[*kmsg.CreateTopicsResponse](ctx, 2, req)
 	if err != nil {
 		return Decisions{rest: c.unknown(err)}
 	}
@@ -202,7 +202,7 @@ func (c Checker) LogEnds(ctx context.Context, names []string) Decisions {
 	for _, name := range distinct(names) {
 		req.Topics = append(req.Topics, kmsg.OffsetForLeaderEpochRequestTopic{Topic: name, Partitions: first})
 	}
-	resp, err := ask[*kmsg.OffsetForLeaderEpochResponse](ctx, c, 3, req)
+	resp, err := c.ask[*kmsg.OffsetForLeaderEpochResponse](ctx, 3, req)
 	if err != nil {
 		return Decisions{rest: c.unknown(err)}
 	}

@@ -23,7 +23,7 @@ const maxToken = 512 << 10
 // bareHandshake serves a SaslHandshake of version 0, and reads the tokens that follow.
 func (r *request) bareHandshake(req *kmsg.SASLHandshakeRequest) error {
 	req.SetVersion(1)
-	resp, err := client.AskInternal[*kmsg.SASLHandshakeResponse](r.Context, &r.Request, req)
+	resp, err := r.AskInternal[*kmsg.SASLHandshakeResponse](r.Context, req)
 	if err != nil {
 		return r.BrokerFailed(err)
 	}
@@ -86,7 +86,7 @@ func (c *conn) passToken(token []byte, s *slot) (challenge []byte, over bool, er
 	req := kmsg.NewPtrSASLAuthenticateRequest()
 	req.SASLAuthBytes = token
 	req.SetVersion(c.BrokerVersion(s.key, 1))
-	resp, err := client.AskInternal[*kmsg.SASLAuthenticateResponse](c.Context, &r.Request, req)
+	resp, err := r.AskInternal[*kmsg.SASLAuthenticateResponse](c.Context, req)
 	if err != nil {
 		return nil, false, r.BrokerFailed(err)
 	}

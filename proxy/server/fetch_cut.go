@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/kafkawire"
-	"lockstep/proxy/client"
 )
 
 // The leader merges several producers' small batches into one, and a broker always returns a response's first batch whole, even
@@ -77,7 +76,7 @@ func (f *fetchState) withPassedOver(resp *kmsg.FetchResponse) *kmsg.FetchRespons
 	f.r.Memory.Release() // the second response may need this memory
 	ctx, cancel := context.WithTimeout(f.r.Context, endOffsetTimeout)
 	defer cancel()
-	again, err := client.AskInternal[*kmsg.FetchResponse](ctx, &f.r.Request, brokerReq)
+	again, err := f.r.AskInternal[*kmsg.FetchResponse](ctx, brokerReq)
 	if err != nil || f.lostSince() {
 		return resp
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/proxy"
-	"lockstep/proxy/client"
 	"lockstep/proxy/upstream"
 )
 
@@ -100,7 +99,7 @@ func (f *fetchState) logStart(ctx context.Context, p *fetchPart) (int64, error) 
 	asked.Timestamp = earliestTimestamp
 	asked.CurrentLeaderEpoch = -1
 	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: p.name, Partitions: []kmsg.ListOffsetsRequestTopicPartition{asked}}}
-	resp, err := client.AskInternal[*kmsg.ListOffsetsResponse](ctx, &f.r.Request, req)
+	resp, err := f.r.AskInternal[*kmsg.ListOffsetsResponse](ctx, req)
 	if err != nil {
 		return 0, err
 	}

@@ -9,7 +9,6 @@ import (
 
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
-	"lockstep/proxy/client"
 	"lockstep/proxy/fetchsession"
 )
 
@@ -56,7 +55,7 @@ func rewriteFetch(r *request) (form fetchForm, responded bool, err error) {
 		}
 	}
 
-	req, err := client.Parse[*kmsg.FetchRequest](&r.Request)
+	req, err := r.Parse[*kmsg.FetchRequest]()
 	if err != nil {
 		return form, false, err
 	}

@@ -58,7 +58,7 @@ func (s *Server) listOffsets(r *client.Request, req *kmsg.ListOffsetsRequest) (k
 	if len(brokerReq.Topics) == 0 {
 		return resp.ListOffsetsResponse, nil
 	}
-	got, err := client.Ask[*kmsg.ListOffsetsResponse](r, &brokerReq)
+	got, err := r.Ask[*kmsg.ListOffsetsResponse](&brokerReq)
 	if err != nil {
 		r.NoteBroker(err)
 		resp.refuseAll(&brokerReq, kerr.NotLeaderForPartition.Code)

@@ -51,7 +51,7 @@ type produceState struct {
 }
 
 func handleProduce(r *request) error {
-	req, err := client.Parse[*kmsg.ProduceRequest](&r.Request)
+	req, err := r.Parse[*kmsg.ProduceRequest]()
 	if err != nil {
 		return err
 	}

@@ -118,7 +118,7 @@ func saslHandshake(r *request, req *kmsg.SASLHandshakeRequest) (kmsg.Response, e
 	if r.Version == 0 {
 		return nil, r.bareHandshake(req)
 	}
-	resp, err := client.Ask[*kmsg.SASLHandshakeResponse](&r.Request, req)
+	resp, err := r.Ask[*kmsg.SASLHandshakeResponse](req)
 	if err != nil {
 		return nil, r.BrokerFailed(err)
 	}
@@ -158,7 +158,7 @@ func saslAuthenticate(r *request, req *kmsg.SASLAuthenticateRequest) (kmsg.Respo
 	if r.Version == 0 {
 		req.SetVersion(r.BrokerVersion(r.Key, 1))
 	}
-	resp, err := client.Ask[*kmsg.SASLAuthenticateResponse](&r.Request, req)
+	resp, err := r.Ask[*kmsg.SASLAuthenticateResponse](req)
 	if err != nil {
 		return nil, r.BrokerFailed(err)
 	}
