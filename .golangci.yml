@@ -196,10 +196,17 @@ linters:
           files: ["${base-path}/internal/cluster/fitness/**"]
           deny:
             - {pkg: lockstep/, desc: "fitness is pure: it is given what nodes announce, and the time"}
+        replicastate:
+          list-mode: lax
+          files: ["${base-path}/internal/replica/replicastate/**"]
+          allow: [lockstep/fsm]
+          deny:
+            - {pkg: lockstep/, desc: "replicastate is pure: it is given what a node has"}
+            - {pkg: time, desc: "replicastate is pure: it is given what a node has"}
         # The four parts of a node in its cluster. Their tests connect all of them.
         monitor:
           list-mode: lax
-          files: ["${base-path}/internal/cluster/monitor/**", "!$test"]
+          files: ["${base-path}/internal/cluster/monitor/**", "${base-path}/internal/cluster/clientview/**", "${base-path}/internal/cluster/announce/**", "!$test"]
           deny:
             - {pkg: lockstep/internal/requests, desc: "monitor knows the other nodes, and none of its users"}
             - {pkg: lockstep/internal/cluster/controller, desc: "monitor reports changes through an interface of its own"}

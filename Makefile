@@ -67,7 +67,7 @@ SEQUENTIAL := ./fsm/... ./kafkawire ./configs ./deploy ./e2e/check ./e2e/bench/r
 CONCURRENT  = $(filter-out $(shell $(GO) list $(SEQUENTIAL)),$(shell $(GO) list ./...))
 # Their clusters run for many simulated minutes, at five times the cost under the race detector. test-race leaves
 # them to test-full, and runs their goroutines only in the whole nodes of ./internal/testkit/slips.
-SIMULATED  := ./internal/adopt ./internal/cluster/controller ./internal/cluster/divergence ./internal/cluster/monitor ./internal/testkit/nextsteps
+SIMULATED  := ./internal/adopt ./internal/cluster/controller ./internal/cluster/divergence ./internal/cluster/monitor ./internal/cluster/clientview ./internal/testkit/nextsteps
 # They start first, so that none is left to run alone at the end.
 SLOWEST    := ./cmd/lockstep ./internal/replica/apply ./internal/testkit/slips ./internal/raft/raftnode ./proxy/server
 

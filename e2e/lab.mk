@@ -103,7 +103,7 @@ simulate: ## clusters in one process and simulated time: make simulate SEED=7 RO
 
 slips: ## whole nodes in simulated time, with an operator who makes mistakes or loses the majority: make slips SEED=1 ROUNDS=200 ONLY=Recover
 	SIM_SEED='$(SEED)' SIM_ROUNDS='$(or $(ROUNDS),200)' LOCKSTEP_TEST_MUTANT='$(MUTANT)' \
-	  $(GO) test -tags synctests $(WITH_MUTANTS) -count=1 -v -timeout 12h -run '^Test($(or $(ONLY),Slips|Recover.*|AheadOfBrokers))$$' ./internal/testkit/slips
+	  $(GO) test -tags synctests $(WITH_MUTANTS) -count=1 -v -timeout 12h -run '^Test($(or $(ONLY),Slips|Recover.*|AheadOfBrokers|ManyPartitions))$$' ./internal/testkit/slips
 
 progress: ## whole nodes in simulated time, on slow disks and sick machines: make progress SEED=1 ROUNDS=500
 	GOGC=400 SIM_SEED='$(SEED)' SIM_ROUNDS='$(or $(ROUNDS),500)' LOCKSTEP_TEST_MUTANT='$(MUTANT)' \

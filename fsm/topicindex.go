@@ -16,11 +16,13 @@ type topicIndex struct {
 	pending    map[uint64]*CatalogTopic
 	folded     map[string][]string // the names that can collide, by kafkawire.FoldTopicName
 	partitions int
-	created    int // topics that were not adopted
+	created    int                       // topics that were not adopted
+	open       map[uint32]OpenPartitions // by Raft group
 }
 
 func newTopicIndex() topicIndex {
-	return topicIndex{changed: changes.New[uint64](), pending: make(map[uint64]*CatalogTopic), folded: make(map[string][]string)}
+	return topicIndex{changed: changes.New[uint64](), pending: make(map[uint64]*CatalogTopic), folded: make(map[string][]string),
+		open: make(map[uint32]OpenPartitions)}
 }
 
 // PutTopic adds a topic, or replaces the one with its id. Only PutTopic and RemoveTopic may write to Catalog.Topics. Both are
@@ -47,6 +49,7 @@ func (n *topicNames) add(t *CatalogTopic) {
 	x := &n.index
 	x.changed.Note(t.ID)
 	x.partitions += len(t.Groups)
+	x.countOpen(t, 1)
 	if t.Adopted == nil {
 		x.created++
 	}
@@ -65,6 +68,7 @@ func (n *topicNames) remove(t *CatalogTopic) {
 	x := &n.index
 	x.changed.Note(t.ID)
 	x.partitions -= len(t.Groups)
+	x.countOpen(t, -1)
 	if t.Adopted == nil {
 		x.created--
 	}
@@ -75,6 +79,43 @@ func (n *topicNames) remove(t *CatalogTopic) {
 		x.folded[folded] = others
 	} else {
 		delete(x.folded, folded)
+	}
+}
+
+// OpenPartitions counts the partitions of one Raft group that clients can see.
+type OpenPartitions struct {
+	All     int
+	Adopted int // those with adopted or restored records, which no Raft log has
+}
+
+// OpenPartitions returns the count of a Raft group.
+func (c *Catalog) OpenPartitions(group uint32) OpenPartitions { return c.names.index.open[group] }
+
+// OpenGroups returns the Raft group of each partition that clients can see. t may be nil.
+func (t *CatalogTopic) OpenGroups() []uint32 {
+	if t == nil || t.State == TopicDeleting || t.Opened < 0 {
+		return nil
+	}
+	return t.Groups[:min(int(t.Opened), len(t.Groups))]
+}
+
+// HasAdoptedRecords reports whether a partition began with adopted or restored records.
+func (t *CatalogTopic) HasAdoptedRecords(partition int32) bool {
+	log := t.Adopted.partition(partition)
+	return log != nil && log.End > 0
+}
+
+func (x *topicIndex) countOpen(t *CatalogTopic, sign int) {
+	for n, group := range t.OpenGroups() {
+		count := x.open[group]
+		count.All += sign
+		if t.HasAdoptedRecords(int32(n)) {
+			count.Adopted += sign
+		}
+		x.open[group] = count
+		if count.All == 0 {
+			delete(x.open, group)
+		}
 	}
 }
 

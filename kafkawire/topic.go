@@ -22,20 +22,6 @@ func IsInternalTopic(name string) bool {
 // FoldTopicName maps names that are the same to Kafka to one name (Topic.unifyCollisionChars).
 func FoldTopicName(name string) string { return strings.ReplaceAll(name, ".", "_") }
 
-// TopicNamesCollide reports whether two different names have the same FoldTopicName. It allocates nothing.
-func TopicNamesCollide(a, b string) bool {
-	if len(a) != len(b) {
-		return false
-	}
-	folds := func(c byte) bool { return c == '.' || c == '_' }
-	for i := range len(a) {
-		if a[i] != b[i] && (!folds(a[i]) || !folds(b[i])) {
-			return false
-		}
-	}
-	return a != b
-}
-
 const (
 	maxTopicName   = 249 // Topic.MAX_NAME_LENGTH
 	topicNameChars = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-"

@@ -10,9 +10,9 @@ import (
 // Topics are the topics of a View. It is a value: assigning it makes an independent copy, and a change of one topic costs the same
 // however many there are. The zero value is empty.
 type Topics struct {
-	byName    persistent.Map[string, *Topic]
-	byKafkaID persistent.Map[[16]byte, *Topic]
-	folded    persistent.Map[string, string] // from what kafkawire.FoldTopicName returns, to the name
+	byName persistent.Map[string, *Topic]
+	names  persistent.Map[[16]byte, string] // by the id that clients know
+	folded persistent.Map[string, string]   // from what kafkawire.FoldTopicName returns, to the name
 }
 
 // TopicsOf returns the given topics.
@@ -47,14 +47,16 @@ func (ts Topics) Colliding(name string) string { return ts.folded.Get(kafkawire.
 // Put adds a topic, or replaces the one with its name.
 func (ts *Topics) Put(t *Topic) {
 	old := ts.Named(t.Name)
-	if old == nil {
-		ts.folded.Set(kafkawire.FoldTopicName(t.Name), t.Name)
-	} else if old.KafkaID != t.KafkaID {
-		ts.forgetID(old)
+	if old != nil && old.KafkaID == t.KafkaID {
+		ts.byName.Set(t.Name, t)
+		return
 	}
+
+	ts.Delete(t.Name)
 	ts.byName.Set(t.Name, t)
+	ts.folded.Set(kafkawire.FoldTopicName(t.Name), t.Name)
 	if t.KafkaID != NoTopicID {
-		ts.byKafkaID.Set(t.KafkaID, t)
+		ts.names.Set(t.KafkaID, t.Name)
 	}
 }
 
@@ -65,16 +67,11 @@ func (ts *Topics) Delete(name string) {
 		return
 	}
 	ts.byName.Delete(name)
-	ts.forgetID(old)
+	if ts.names.Get(old.KafkaID) == name { // else a topic with another name has taken the id
+		ts.names.Delete(old.KafkaID)
+	}
 	if ts.Colliding(name) == name {
 		ts.folded.Delete(kafkawire.FoldTopicName(name))
-	}
-}
-
-// forgetID leaves the id alone if a later topic has taken it, as one that is restored under another name may.
-func (ts *Topics) forgetID(old *Topic) {
-	if ts.byKafkaID.Get(old.KafkaID) == old {
-		ts.byKafkaID.Delete(old.KafkaID)
 	}
 }
 
@@ -83,5 +80,5 @@ func (v *View) ShownByID(id [16]byte) *Topic {
 	if id == offsetsTopicID {
 		return v.Shown(OffsetsTopic)
 	}
-	return v.Topics.byKafkaID.Get(id)
+	return v.Topics.Named(v.Topics.names.Get(id))
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/internal/admin"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/controller"
 	"lockstep/internal/cluster/logrescue"
-	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/sys/advice"
 )
 
@@ -149,13 +149,13 @@ func acceptLosses(ctx context.Context, client *admin.Client, addr string, losses
 	return err
 }
 
-func printLastReplicas(w io.Writer, addr string, all []monitor.LastReplica) error {
+func printLastReplicas(w io.Writer, addr string, all []announce.LastReplica) error {
 	if len(all) == 0 {
 		_, err := fmt.Fprintln(w, "this node knows of no partition without a complete replica; if lockstep status reports one on this "+
 			"node, the replica is still being read: try again")
 		return err
 	}
-	slices.SortFunc(all, func(a, b monitor.LastReplica) int { return cmp.Or(cmp.Compare(a.Topic, b.Topic), a.TP.Compare(b.TP)) })
+	slices.SortFunc(all, func(a, b announce.LastReplica) int { return cmp.Or(cmp.Compare(a.Topic, b.Topic), a.TP.Compare(b.TP)) })
 	table := newTable(w, "PARTITION\tLOST OFFSETS\tACKNOWLEDGED\tTHE REST IS SERVED\tACCEPTED")
 	var open, obstacles []string
 	for _, r := range all {

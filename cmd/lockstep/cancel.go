@@ -9,7 +9,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/admin"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/status"
 )
 
@@ -57,10 +57,10 @@ func cancelledBy(change admin.MemberChange, members []status.Member) (work []str
 
 func cancelledExchange(action string, m status.Member) string {
 	const checks = "lockstep exchange finish on its machine first checks that the new broker has all replicas, users, ACLs and quotas"
-	running := m.Exchange == monitor.ExchangeRunning
+	running := m.Exchange == announce.ExchangeRunning
 
 	switch {
-	case !m.Drained || m.Exchange == monitor.ExchangeNone:
+	case !m.Drained || m.Exchange == announce.ExchangeNone:
 		return ""
 	case action == admin.MemberUndrain && running:
 		return fmt.Sprintf("this cancels the exchange of the broker of node %d; %s", m.ID, checks)

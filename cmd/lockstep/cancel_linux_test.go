@@ -10,16 +10,16 @@ import (
 	"testing"
 
 	"lockstep/internal/backup/restore"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/status"
 )
 
 // nodeWithPlannedWork has a member in each state, and an unfinished restore. It refuses every change, and notes it.
 func nodeWithPlannedWork(t *testing.T, changed *atomic.Bool) (addr string) {
 	members := []status.Member{
-		{ID: 1, State: "member", Raft: "a:1", Incarnation: "a", Alive: true, Leads: []uint32{0}, Votes: []uint32{0}, Drained: true, Exchange: monitor.ExchangeNone},
-		{ID: 2, State: "member", Drained: true, Exchange: monitor.ExchangeRunning},
-		{ID: 3, State: "member", Drained: true, Exchange: monitor.ExchangeUnknown},
+		{ID: 1, State: "member", Raft: "a:1", Incarnation: "a", Alive: true, Leads: []uint32{0}, Votes: []uint32{0}, Drained: true, Exchange: announce.ExchangeNone},
+		{ID: 2, State: "member", Drained: true, Exchange: announce.ExchangeRunning},
+		{ID: 3, State: "member", Drained: true, Exchange: announce.ExchangeUnknown},
 		{ID: 4, State: "member", Drained: true}, // as an older node lists it
 		{ID: 5, State: "leaving"},
 		{ID: 6, State: "joining"},

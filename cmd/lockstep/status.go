@@ -16,7 +16,7 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/admin"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/safety"
 	"lockstep/internal/cluster/status"
 )
@@ -300,7 +300,7 @@ func printRecovery(w io.Writer, st *status.Cluster) error {
 func mib(n int64) string { return fmt.Sprintf("%.0fMiB", float64(n)/(1<<20)) }
 
 // copyText returns the progress of copying: percent, rate and time left.
-func copyText(c *monitor.CopyReport) string {
+func copyText(c *announce.CopyReport) string {
 	if c == nil {
 		return "-"
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/fsm"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/diskspace"
-	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/safety"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/replica/repair"
@@ -28,14 +28,14 @@ func sampleStatus() status.Cluster {
 		Nodes: []status.Node{
 			{ID: 1, Alive: true, Version: "1.1.0", Disk: &diskspace.Report{Room: 72 << 30}, Kafka: map[string]string{"PLAINTEXT": "a:9092"}, Raft: "a:7400", Incarnation: "0123456789abcdef", Broker: status.Broker{State: "up", Kind: "kafka"}},
 			{ID: 2, Alive: true, Kafka: map[string]string{"IN": "b:1", "EX": "b:2"}, Raft: "b:7400", Broker: status.Broker{State: "up"}},
-			{ID: 3, Alive: true, Raft: "c:7400", Broker: status.Broker{State: "up"}, Recovery: &monitor.RecoveryReport{
-				Log:   monitor.LogReport{Bytes: 700 << 20, Retained: 3 << 20, Limit: 4 << 30, Disk: 900 << 20},
-				Copy:  &monitor.CopyReport{Partitions: 5, Percent: 41.6, BytesPerSecond: 32 << 20, Seconds: 75},
+			{ID: 3, Alive: true, Raft: "c:7400", Broker: status.Broker{State: "up"}, Recovery: &announce.RecoveryReport{
+				Log:   announce.LogReport{Bytes: 700 << 20, Retained: 3 << 20, Limit: 4 << 30, Disk: 900 << 20},
+				Copy:  &announce.CopyReport{Partitions: 5, Percent: 41.6, BytesPerSecond: 32 << 20, Seconds: 75},
 				Scrub: repair.ScrubStatus{Partitions: 9, Verified: 4}}},
 		},
 		Groups: []status.Group{
 			{Group: 0, Leader: 1, Term: 7, Members: []status.Replica{
-				{Node: 1, Role: "leader", Commit: 100, Applied: 99, Broker: 98, Lag: 1}, {Node: 2, Role: "follower", Commit: 90, Applied: 90, Broker: 90, Lag: 9, LagReport: monitor.LagReport{LagBytes: 5 << 20, LagSeconds: 12.34}}}},
+				{Node: 1, Role: "leader", Commit: 100, Applied: 99, Broker: 98, Lag: 1}, {Node: 2, Role: "follower", Commit: 90, Applied: 90, Broker: 90, Lag: 9, LagReport: announce.LagReport{LagBytes: 5 << 20, LagSeconds: 12.34}}}},
 			{Group: 1, Term: 3},
 		}}
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/safety"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/sys/finding"
@@ -62,7 +62,7 @@ func TestWaitThatRunsOutFails(t *testing.T) {
 	old := healthyStatus()
 	old.FeatureLevel = fsm.MinServingLevel - 1
 	restoring := healthyStatus()
-	restoring.Nodes[0].Restore = &monitor.RestoreReport{Topics: 1}
+	restoring.Nodes[0].Restore = &announce.RestoreReport{Topics: 1}
 
 	for want, st := range map[string]status.Cluster{
 		"node 3 is stopping":   stopping,

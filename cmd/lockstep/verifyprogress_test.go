@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/replica/repair"
 )
@@ -13,7 +13,7 @@ import (
 func TestProgressOfVerification(t *testing.T) {
 	node := func(id int32, seconds float64) status.Node {
 		awaited := &repair.VerifyProgress{Partitions: 4, Percent: 25, BytesPerSecond: 32 << 20, Seconds: seconds}
-		return status.Node{ID: id, Recovery: &monitor.RecoveryReport{Scrub: repair.ScrubStatus{Awaited: awaited}}}
+		return status.Node{ID: id, Recovery: &announce.RecoveryReport{Scrub: repair.ScrubStatus{Awaited: awaited}}}
 	}
 	st := status.Cluster{NodeID: 1, Nodes: []status.Node{{ID: 1}, node(2, 90), node(3, 10)}}
 	if _, got := exchangeProgress(&st); got != "node 2 scrubs its replicas: 25%, 4 partitions to go, 32.0MiB/s, about 90 s left" {

@@ -19,6 +19,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/adopt"
 	"lockstep/internal/broker"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/cluster/controller"
 	"lockstep/internal/cluster/divergence"
 	"lockstep/internal/cluster/lasthour"
@@ -104,6 +105,7 @@ type Broker interface {
 // Cluster groups the components that report on the cluster and execute admin requests.
 type Cluster struct {
 	*monitor.Monitor
+	*clientview.Publisher
 	*controller.Controller
 	*adopt.Adopter
 	*status.Reporter

@@ -16,7 +16,7 @@ import (
 	"strings"
 	"time"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/cluster/topicdefaults"
 	"lockstep/internal/replica/rebuild"
@@ -83,8 +83,8 @@ func (c *Client) Status(ctx context.Context, addr string) (st status.Cluster, ra
 }
 
 // Reach returns whether the other nodes can connect to the node at addr.
-func (c *Client) Reach(ctx context.Context, addr string) (map[int32]monitor.PeerReach, error) {
-	return get[map[int32]monitor.PeerReach](ctx, c, addr, "whether the others reach it", "/reach", nil)
+func (c *Client) Reach(ctx context.Context, addr string) (map[int32]announce.PeerReach, error) {
+	return get[map[int32]announce.PeerReach](ctx, c, addr, "whether the others reach it", "/reach", nil)
 }
 
 // Differences returns the settings that differ between the nodes' brokers.

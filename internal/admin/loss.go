@@ -10,9 +10,9 @@ import (
 	"slices"
 	"strconv"
 
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/controller"
 	"lockstep/internal/cluster/logrescue"
-	"lockstep/internal/cluster/monitor"
 )
 
 // losses lists what accept-loss would give up.
@@ -67,8 +67,8 @@ func (c *Client) SaveLosses(ctx context.Context, addr string, losses []controlle
 }
 
 // LastReplicas returns the partitions whose only remaining replica is incomplete and on the node at addr.
-func (c *Client) LastReplicas(ctx context.Context, addr string) ([]monitor.LastReplica, error) {
-	return get[[]monitor.LastReplica](ctx, c, addr, "for the partitions without a complete replica", "/loss", nil)
+func (c *Client) LastReplicas(ctx context.Context, addr string) ([]announce.LastReplica, error) {
+	return get[[]announce.LastReplica](ctx, c, addr, "for the partitions without a complete replica", "/loss", nil)
 }
 
 // AcceptLoss marks the offsets [from, to) of a partition as permanently lost.

@@ -9,8 +9,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/diskspace"
-	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
 )
 
@@ -199,7 +199,7 @@ func (c *collector) collectFollowers(emit emit, g *status.Group, id string) {
 }
 
 // collectRecovery reports on this node's Raft logs, replica copies and scrub.
-func collectRecovery(emit emit, r *monitor.RecoveryReport) {
+func collectRecovery(emit emit, r *announce.RecoveryReport) {
 	if r == nil {
 		return
 	}
@@ -208,7 +208,7 @@ func collectRecovery(emit emit, r *monitor.RecoveryReport) {
 	emit("raft_log_limit_bytes", float64(r.Log.Limit))
 	emit("raft_disk_bytes", float64(r.Log.Disk))
 	emit("raft_groups_throttled", float64(len(r.Log.Throttled)))
-	copies := monitor.CopyReport{Percent: 100}
+	copies := announce.CopyReport{Percent: 100}
 	if r.Copy != nil {
 		copies = *r.Copy
 	}

@@ -15,6 +15,7 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/internal/testkit/testaddr"
 )
@@ -97,7 +98,7 @@ func TestHealthChecksAndMetricsShowNamesOnlyAfterALogin(t *testing.T) {
 		cfg := Config{Self: 3, Token: testToken, Metrics: []prometheus.Collector{lag}}
 		s := New(cfg, &Cluster{Monitor: m.Cluster.Monitor, Reporter: m.Cluster.Reporter}, m.Node, nil)
 		m.Applier.Edit(func() {
-			m.Applier.Trouble[1] = []apply.PartitionStatus{{Topic: "payroll", State: string(apply.StateCopying)}}
+			m.Applier.Trouble[1] = []apply.PartitionStatus{{Topic: "payroll", State: replicastate.Copying}}
 		})
 
 		for target, want := range map[string]string{"/readyz?strict=true": "[-]replicas failed", "/metrics": "\nlockstep_share_lag 7\n"} {

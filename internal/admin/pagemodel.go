@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/lasthour"
-	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
-	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/sys/progress"
 )
 
@@ -120,7 +120,7 @@ func (p *page) addOffline(st *status.Cluster, now time.Time) {
 		brokerDown[st.Nodes[i].ID] = st.Nodes[i].Broker.State == "down"
 		for _, r := range st.Nodes[i].Rebuilds {
 			state := warn("rebuild: " + status.StageWords(r))
-			if r.Stage == monitor.StageFrozen {
+			if r.Stage == announce.StageFrozen {
 				state = bad("rebuild: " + status.StageWords(r))
 			}
 			all = append(all, pageOffline{Name: r.Topic, Node: st.Nodes[i].ID, State: state, Since: ago(now.Sub(r.Since)), Why: r.Detail()})
@@ -130,12 +130,12 @@ func (p *page) addOffline(st *status.Cluster, now time.Time) {
 		for _, m := range g.Members {
 			for i := range m.Offline {
 				t := &m.Offline[i]
-				if apply.State(t.State) == apply.StateCopying && copying[m.Node] || apply.State(t.State) == apply.StateConnecting && brokerDown[m.Node] {
+				if t.State == replicastate.Copying && copying[m.Node] || t.State == replicastate.Connecting && brokerDown[m.Node] {
 					continue
 				}
-				state := warn(t.State)
-				if apply.State(t.State) == apply.StateQuarantined {
-					state = bad(t.State)
+				state := warn(t.State.String())
+				if t.State == replicastate.Quarantined {
+					state = bad(t.State.String())
 				}
 				all = append(all, pageOffline{Name: partitionName(t.Topic, t.Partition), Node: m.Node, State: state, Since: ago(now.Sub(t.Since)), Why: t.Reason})
 			}

@@ -6,6 +6,7 @@ import (
 
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -17,7 +18,7 @@ func TestEveryQuarantineIsCounted(t *testing.T) {
 		m := r.Members[1]
 		many := make([]apply.PartitionStatus, 100)
 		for i := range many {
-			many[i] = apply.PartitionStatus{TopicID: 1000, Partition: int32(i), State: string(apply.StateQuarantined)}
+			many[i] = apply.PartitionStatus{TopicID: 1000, Partition: int32(i), State: replicastate.Quarantined}
 		}
 		m.Applier.Edit(func() { m.Applier.Trouble[1] = many })
 		got := make(map[string]float64)

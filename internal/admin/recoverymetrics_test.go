@@ -6,7 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/repair"
 )
@@ -14,14 +14,14 @@ import (
 // reported is a collector of one report.
 type reported struct {
 	*collector
-	report *monitor.RecoveryReport
+	report *announce.RecoveryReport
 }
 
 func (r *reported) Collect(ch chan<- prometheus.Metric) { collectRecovery(r.emitTo(ch), r.report) }
 
 // Every metric has a value, whatever a node reports.
 func TestRecoveryMetrics(t *testing.T) {
-	gather := func(r *monitor.RecoveryReport) map[string]float64 {
+	gather := func(r *announce.RecoveryReport) map[string]float64 {
 		t.Helper()
 		reg := prometheus.NewPedanticRegistry()
 		reg.MustRegister(&reported{NewCollector(nil, Config{}).(*collector), r})
@@ -44,13 +44,13 @@ func TestRecoveryMetrics(t *testing.T) {
 	if got := gather(nil); len(got) != 0 {
 		t.Errorf("a node that reports nothing: %v", got)
 	}
-	idle := gather(&monitor.RecoveryReport{})
+	idle := gather(&announce.RecoveryReport{})
 	if idle["copy_percent"] != 100 || idle["copy_seconds_left"] != 0 || idle["copy_partitions"] != 0 {
 		t.Errorf("a node that copies nothing: %v", idle)
 	}
-	got := gather(&monitor.RecoveryReport{
-		Log:         monitor.LogReport{Bytes: 1, Retained: 2, Limit: 3, Disk: 4, Throttled: []uint32{1, 2}},
-		Copy:        &monitor.CopyReport{Partitions: 5, Percent: 41, Seconds: -1, Throttled: true},
+	got := gather(&announce.RecoveryReport{
+		Log:         announce.LogReport{Bytes: 1, Retained: 2, Limit: 3, Disk: 4, Throttled: []uint32{1, 2}},
+		Copy:        &announce.CopyReport{Partitions: 5, Percent: 41, Seconds: -1, Throttled: true},
 		Copied:      6,
 		Scrub:       repair.ScrubStatus{Verified: 7, Bytes: 8, Findings: 9, OldestPassSeconds: 16, Overdue: true},
 		Paths:       map[apply.Path]uint64{apply.PathCopy: 10},

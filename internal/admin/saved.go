@@ -7,8 +7,8 @@ import (
 	"net/url"
 	"strconv"
 
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/logrescue"
-	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/replica/saved"
 )
 
@@ -17,7 +17,7 @@ type Saved interface {
 	List() []saved.Entry
 	Produce(ctx context.Context, topic, to string, overwrite bool) (saved.Result, error)
 	Discard(topic string) (int64, error)
-	SaveLosses(ctx context.Context, losses []monitor.LastReplica) (logrescue.Report, error)
+	SaveLosses(ctx context.Context, losses []announce.LastReplica) (logrescue.Report, error)
 }
 
 func (s *Server) handleSaved(mux *http.ServeMux) {

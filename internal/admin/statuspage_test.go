@@ -8,13 +8,14 @@ import (
 	"testing"
 	"time"
 
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/diskspace"
-	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/safety"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/progress"
 )
@@ -33,11 +34,11 @@ func offlineStatus() status.Cluster {
 				Incarnation: "0123456789abcdef", Kafka: map[string]string{"PLAINTEXT": "kafka-1:9092"}, Coordinators: 16,
 				Broker:   status.Broker{State: "up"},
 				Disk:     &diskspace.Report{Room: 2 << 30, Low: true},
-				Rebuilds: []monitor.RebuildStatus{{Topic: "old", Stage: monitor.StageFrozen, Reason: "no majority of copies is complete"}},
-				Recovery: &monitor.RecoveryReport{Log: monitor.LogReport{Disk: 3 << 30, Retained: 5 << 20, Limit: 4 << 30}}},
+				Rebuilds: []announce.RebuildStatus{{Topic: "old", Stage: announce.StageFrozen, Reason: "no majority of copies is complete"}},
+				Recovery: &announce.RecoveryReport{Log: announce.LogReport{Disk: 3 << 30, Retained: 5 << 20, Limit: 4 << 30}}},
 			{ID: 2, Alive: true, State: status.NodeStopping, Version: "v1", Raft: "node-2:7400", Silent: time.Second,
 				Broker: status.Broker{State: "down", Error: "connection refused"},
-				Recovery: &monitor.RecoveryReport{Copy: &monitor.CopyReport{Partitions: 9, Percent: 42.5, BytesPerSecond: 3 << 20, Seconds: 75,
+				Recovery: &announce.RecoveryReport{Copy: &announce.CopyReport{Partitions: 9, Percent: 42.5, BytesPerSecond: 3 << 20, Seconds: 75,
 					UnderWay: []repair.PartitionCopy{{Topic: "orders", Partition: 4, Peer: 1, From: 100, At: 300, To: 12500, Bytes: 2 << 20},
 						{Topic: "orders", Partition: 5, Peer: -1, To: 10, Reason: "no peer has it"}}}}},
 			{ID: 3, State: status.NodeDown, Raft: "node-3:7400", Absence: &status.Absence{Seconds: 58}, Broker: status.Broker{State: "unknown"}},
@@ -45,8 +46,8 @@ func offlineStatus() status.Cluster {
 		},
 		Groups: []status.Group{
 			{Group: 0, Leader: 2, Term: 8, Members: []status.Replica{
-				{Node: 1, Role: "follower", Commit: 1234567, Applied: 1234560, Broker: 1234000, Lag: 560, LagReport: monitor.LagReport{LagBytes: 7 << 20, LagSeconds: 12.3},
-					Offline: []apply.PartitionStatus{{Topic: "pay", Partition: 2, State: "quarantined", Reason: "checksum differs", Since: pageNow.Add(-time.Hour)}}},
+				{Node: 1, Role: "follower", Commit: 1234567, Applied: 1234560, Broker: 1234000, Lag: 560, LagReport: announce.LagReport{LagBytes: 7 << 20, LagSeconds: 12.3},
+					Offline: []apply.PartitionStatus{{Topic: "pay", Partition: 2, State: replicastate.Quarantined, Reason: "checksum differs", Since: pageNow.Add(-time.Hour)}}},
 				{Node: 2, Role: "leader", Commit: 1234567}}},
 			{Group: 1},
 		},
@@ -140,8 +141,8 @@ func wantText(t *testing.T, body string, wants ...string) {
 
 func TestStatusPageListsACopyOnce(t *testing.T) {
 	st := healthyStatus()
-	st.Nodes[1].Recovery = &monitor.RecoveryReport{Copy: &monitor.CopyReport{Partitions: 1}}
-	st.Groups[0].Members = []status.Replica{{Node: 2, Offline: []apply.PartitionStatus{{Topic: "t", State: string(apply.StateCopying)}}}}
+	st.Nodes[1].Recovery = &announce.RecoveryReport{Copy: &announce.CopyReport{Partitions: 1}}
+	st.Groups[0].Members = []status.Replica{{Node: 2, Offline: []apply.PartitionStatus{{Topic: "t", State: replicastate.Copying}}}}
 
 	if text := visible(rendered(t, st)); !strings.Contains(text, "1 partition to go") || strings.Contains(text, "in need of repair") {
 		t.Errorf("the copy is not listed exactly once:\n%s", text)
@@ -152,7 +153,7 @@ func TestStatusPageDoesNotListEachReplicaOfAStoppedBroker(t *testing.T) {
 	st := healthyStatus()
 	st.Nodes[1].Disk = new(diskspace.Report)
 	st.Groups[0].Members = []status.Replica{{Node: 2, Offline: []apply.PartitionStatus{
-		{Topic: "waits", State: string(apply.StateConnecting)}, {Topic: "differs", State: string(apply.StateQuarantined)}}}}
+		{Topic: "waits", State: replicastate.Connecting}, {Topic: "differs", State: replicastate.Quarantined}}}}
 	wantText(t, rendered(t, st), "waits/0 node 2", "differs/0 node 2")
 
 	st.Nodes[1].Broker.State = "down"
@@ -201,11 +202,11 @@ func TestStatusPageEscapes(t *testing.T) {
 		}
 	}
 	m := &st.Groups[0].Members[0]
-	m.Role, m.Offline[0].Topic, m.Offline[0].Reason, m.Offline[0].State = evil, evil, evil, evil
+	m.Role, m.Offline[0].Topic, m.Offline[0].Reason = evil, evil, evil
 	r := &st.Nodes[0].Rebuilds[0]
 	r.Topic, r.Reason, r.Stage = evil, evil, evil
 	st.LeaderChanges[0].Why = evil
-	st.ShareGroups = status.ShareGroups{Total: 1, Groups: []status.ShareGroup{{ShareGroupReport: monitor.ShareGroupReport{Name: evil}}}}
+	st.ShareGroups = status.ShareGroups{Total: 1, Groups: []status.ShareGroup{{ShareGroupReport: announce.ShareGroupReport{Name: evil}}}}
 	body := rendered(t, st)
 	if n := strings.Count(body, "<script"); n != 2 || strings.Contains(body, "<img") {
 		t.Errorf("%d scripts in two views, or an image", n)

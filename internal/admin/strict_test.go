@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -37,7 +38,7 @@ func TestStrictReadiness(t *testing.T) {
 			t.Errorf("without the restart check: %v, %v", all, err)
 		}
 		m.Applier.Edit(func() {
-			m.Applier.Trouble[1] = []apply.PartitionStatus{{Topic: "t", State: string(apply.StateCopying)}}
+			m.Applier.Trouble[1] = []apply.PartitionStatus{{Topic: "t", State: replicastate.Copying}}
 		})
 		answers("?strict=true", http.StatusServiceUnavailable, "[-]replicas failed: node 3 has no complete replica of 1 partitions: partition t/0 is copying")
 		answers("?strict", http.StatusServiceUnavailable, "[-]replicas")

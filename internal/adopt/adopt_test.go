@@ -13,7 +13,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/adopt"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/replica/foreigntopics"
 	"lockstep/internal/testkit/clustertest"
@@ -43,7 +43,7 @@ func TestAdoptTakesTheOnlyCopy(t *testing.T) {
 			t.Errorf("the result is %+v", got)
 		}
 		for _, m := range r.Members {
-			r.Sees(m, "the topic led", func(s *monitor.Published) bool { return clustertest.Leads(s, "old", 0) > 0 })
+			r.Sees(m, "the topic led", func(s *clientview.Published) bool { return clustertest.Leads(s, "old", 0) > 0 })
 			r.Holds(m, 0, "its state", func(g *fsm.Group) bool {
 				top := g.Catalog.TopicByName("old")
 				return top != nil && top.Config["retention.ms"] == "9" && len(top.Config) == 1 && top.ShownFactor() == 1 && top.Adopted.Sources[0] == "old-77" &&
@@ -212,9 +212,9 @@ func TestAutoAdoptTakesWhatNeedsNoChoice(t *testing.T) {
 		held[1].Put("two", 5, 1)
 		held[2].Put("two", 7, 2)
 		m := r.Members[2]
-		r.Sees(m, "the topic without a choice", func(s *monitor.Published) bool { return clustertest.Leads(s, "one", 0) > 0 })
+		r.Sees(m, "the topic without a choice", func(s *clientview.Published) bool { return clustertest.Leads(s, "one", 0) > 0 })
 		// By now the other topics were looked at as often.
-		if s := m.Cluster.View(); s.Topics["two"] != nil || s.Topics["busy"] != nil {
+		if s := m.Cluster.View(); s.Topics.Named("two") != nil || s.Topics.Named("busy") != nil {
 			t.Error("a topic in conflict, or one that is written to, was adopted")
 		}
 	})

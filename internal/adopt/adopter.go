@@ -9,7 +9,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/adopt/standalone"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
@@ -26,7 +26,7 @@ type Config struct {
 	// TakeOver adopts everything before clients are accepted. It is nil unless topics.adopt is all.
 	TakeOver *TakeOver
 	// Broker reports on the local broker. Any goroutine.
-	Broker func() monitor.BrokerReport
+	Broker func() announce.BrokerReport
 	// Ignored returns a line for each config of the local broker, its groups and a topic that the cluster will not obey. It may be
 	// nil. Any goroutine.
 	Ignored func(ctx context.Context, topic string) []string
@@ -54,7 +54,7 @@ type Config struct {
 
 // View is what this node knows about the others (monitor.Monitor).
 type View interface {
-	Announcements() map[int32]*monitor.Announcement
+	Announcements() map[int32]*announce.Announcement
 	SetFormerTopics(names []string)
 	Changed() (*proxy.View, <-chan struct{})
 }

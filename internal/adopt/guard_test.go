@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/replica/foreigntopics"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/clustertest"
@@ -107,7 +107,7 @@ func TestRefusedTopicIsDeletedAlthoughItSeemedToHaveLeaders(t *testing.T) {
 		}
 
 		r.RefusePartitions(0, 1, 2)
-		r.Sees(via, "no leaders", func(s *monitor.Published) bool { return s.Leaderless() == 3 })
+		r.Sees(via, "no leaders", func(s *clientview.Published) bool { return s.Leaderless() == 3 })
 		r.Holds(via, fsm.CatalogGroup, "the deletion", func(g *fsm.Group) bool { return g.Catalog.WasDeleted(1) })
 	})
 }
@@ -130,7 +130,7 @@ func TestRefusedTopicWithRecordsOnOtherNodesStays(t *testing.T) {
 
 		held[3].RefuseLater("late", policyViolation)
 		topic := r.Create(via, "late", 1)
-		r.Sees(holder, "its partition", func(s *monitor.Published) bool { return clustertest.Leads(s, "late", 0) == holder.ID })
+		r.Sees(holder, "its partition", func(s *clientview.Published) bool { return clustertest.Leads(s, "late", 0) == holder.ID })
 		if result := r.Produce(holder, topic, 0, clustertest.Batch(-1, 0, "v")); result.Code != 0 {
 			t.Fatalf("produce: %+v", result)
 		}

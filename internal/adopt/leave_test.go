@@ -11,7 +11,7 @@ import (
 	"lockstep/internal/adopt"
 	"lockstep/internal/adopt/standalone"
 	"lockstep/internal/broker"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/sys/stall"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/clustertest"
@@ -40,7 +40,7 @@ func TestLeaveReportsEveryBroker(t *testing.T) {
 		}
 
 		r.Stop(3)
-		r.Sees(r.Members[1], "a node away", func(*monitor.Published) bool {
+		r.Sees(r.Members[1], "a node away", func(*clientview.Published) bool {
 			announced := r.Members[1].Cluster.Announcements()
 			return announced[3] == nil
 		})

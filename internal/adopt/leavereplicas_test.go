@@ -7,6 +7,7 @@ import (
 
 	"lockstep/internal/adopt"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -17,7 +18,7 @@ func TestLeaveNamesAnIncompleteBroker(t *testing.T) {
 		topic := r.Create(r.Members[1], "t", 1)
 		copying := r.Members[3].Applier
 		copying.Edit(func() {
-			copying.Trouble[clustertest.TopicGroup(topic, 0)] = []apply.PartitionStatus{{Topic: "t", TopicID: topic.ID, State: string(apply.StateCopying)}}
+			copying.Trouble[clustertest.TopicGroup(topic, 0)] = []apply.PartitionStatus{{Topic: "t", TopicID: topic.ID, State: replicastate.Copying}}
 		})
 		r.Settle()
 

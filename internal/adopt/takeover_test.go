@@ -16,7 +16,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/txnids"
 	"lockstep/internal/adopt"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/replica/foreigntopics"
 	"lockstep/internal/sys/watch"
@@ -71,7 +71,7 @@ func TestNothingIsCreatedBeforeEveryBrokerIsSurveyed(t *testing.T) {
 			t.Error("a topic is unknown before the survey")
 		}
 		slow.started.Store(true)
-		r.Sees(m, "what waits", func(s *monitor.Published) bool {
+		r.Sees(m, "what waits", func(s *clientview.Published) bool {
 			return slices.Equal(s.View.Adoption.Waiting, []string{"empty", "orders"}) && !s.View.MayLack("any")
 		})
 		r.Settle()
@@ -191,7 +191,7 @@ func TestTakeOver(t *testing.T) {
 		r.Until("the list of topics", func() bool { return watch.Closed(listing) })
 		enter("late") // as when an entry is committed after its attempt has timed out
 		close(entered)
-		r.Sees(m, "the end", func(s *monitor.Published) bool { return !s.View.Adoption.Unlisted })
+		r.Sees(m, "the end", func(s *clientview.Published) bool { return !s.View.Adoption.Unlisted })
 		v := m.Cluster.View()
 		if orders := v.Topics.Named("orders"); orders == nil || orders.KafkaID != [16]byte{'o'} || orders.BatchEpoch(0) != 4 || orders.LeaderEpoch(0) <= 4 {
 			t.Fatalf("clients see %+v", orders)
@@ -223,7 +223,7 @@ func TestTakeOverLeavesAHangingTransactionToTheOperator(t *testing.T) {
 			}
 		})
 		m := r.Members[1]
-		r.Sees(m, "the end", func(s *monitor.Published) bool { return !s.View.Adoption.Unlisted })
+		r.Sees(m, "the end", func(s *clientview.Published) bool { return !s.View.Adoption.Unlisted })
 		if m.Cluster.View().Topics.Named("hanging") != nil {
 			t.Fatal("the node has aborted the transaction by itself")
 		}
@@ -283,7 +283,7 @@ func TestTopicThatIsAdoptedLaterKnowsItsProducers(t *testing.T) {
 		})
 		close(brokers[1].settle) // not earlier: a group with a partition does not go to its preferred leader at once
 		m := r.Members[2]
-		r.Sees(m, "the end of the takeover", func(s *monitor.Published) bool {
+		r.Sees(m, "the end of the takeover", func(s *clientview.Published) bool {
 			return s.View.Topics.Named("first") != nil && !s.View.Adoption.Unlisted
 		})
 		r.Settle()
@@ -296,7 +296,7 @@ func TestTopicThatIsAdoptedLaterKnowsItsProducers(t *testing.T) {
 			if _, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptRequest{Topic: name}); err != nil {
 				t.Fatal(err)
 			}
-			r.Sees(m, name, func(s *monitor.Published) bool { return s.View.Topics.Named(name) != nil })
+			r.Sees(m, name, func(s *clientview.Published) bool { return s.View.Topics.Named(name) != nil })
 			if a := repeat(r, m.Cluster.View().Topics.Named(name)); a.Code != 0 || a.BaseOffset != want.offset {
 				t.Errorf("the batch in %s: %+v, want offset %d", name, a, want.offset)
 			}

@@ -12,7 +12,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/sys/watch"
 )
 
@@ -213,7 +213,7 @@ func TestAnotherNodeUploadsIfOneCannotReachTheStore(t *testing.T) {
 			t.Helper()
 			watch.Pause(t.Context(), 2*time.Minute)
 			r, other := nodes[uploader].Report(), nodes[4-uploader].Report()
-			if monitor.Uploader(reports()) != uploader || time.Since(time.UnixMilli(r.CompleteMs)) > time.Minute || (other.Unreached != "") != unreached {
+			if announce.Uploader(reports()) != uploader || time.Since(time.UnixMilli(r.CompleteMs)) > time.Minute || (other.Unreached != "") != unreached {
 				t.Fatalf("node %d should upload: %+v", uploader, reports())
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/backup/format"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/groups/sharepartition"
 	"lockstep/internal/raft/raftnode"
@@ -31,6 +32,7 @@ type Live struct {
 	ClusterID       string
 	Node            *raftnode.Node
 	Monitor         *monitor.Monitor
+	Views           *clientview.Publisher
 	Requests        Requests
 	SharePartitions *sharepartition.Manager
 	// Defaults returns the default topic configs, or nil while they are unknown.
@@ -71,7 +73,7 @@ func (l *Live) Catalog(ctx context.Context) (*Catalog, error) {
 	c := &Catalog{LatestTxns: make(map[int64]LatestTxn), DataDirs: make(map[int32]string), DataDirMoved: make(map[int32]bool)}
 	announced := l.Monitor.Announcements()
 	var offsets []format.Entry[format.GroupTP, format.Offset] // filling a map would hold the catalog's lock for longer
-	published, _ := l.Monitor.Published()
+	published, _ := l.Views.Published()
 	var replacing bool
 	l.Node.Catalog().Read(func(g *fsm.Group) {
 		replacing = g.Catalog.ReplacesTopic()
@@ -113,7 +115,7 @@ var errReplacing = errors.New("lockstep rebuild is adopting a topic again")
 
 var errNotInitialized = errors.New("the cluster has not begun yet, or the broker has not reported its default topic configs")
 
-// copyCatalog returns the part of a point's state that comes from the catalog. term is monitor.Published.HighestTerm.
+// copyCatalog returns the part of a point's state that comes from the catalog. term is clientview.Published.HighestTerm.
 func copyCatalog(g *fsm.Group, term uint64) format.State {
 	c := g.Catalog
 	s := format.State{Cluster: format.Cluster{RecoveryNumber: g.Recovery, CatalogVersion: c.Version, NextProducer: c.NextProducer()},
@@ -152,7 +154,7 @@ func copyRules[K comparable, V any](to map[K]V, rules map[K]fsm.Rule, value func
 }
 
 func (l *Live) Logs(ctx context.Context) (all map[fsm.TP]Log, lastErr error) {
-	published, _ := l.Monitor.Published()
+	published, _ := l.Views.Published()
 	var groups []int32
 	for _, g := range l.Node.Groups() {
 		groups = append(groups, int32(g.ID))

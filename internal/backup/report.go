@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"lockstep/internal/backup/format"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/sys/finding"
 )
 
 // Report is the backup status that a node announces to its peers.
-type Report = monitor.BackupReport
+type Report = announce.BackupReport
 
 const (
 	// giveUpAfter is how long the store may fail before another node takes over the upload.
@@ -127,7 +127,7 @@ func (u *Uploader) giveUp(why error) {
 	ownReport := reports[u.cfg.Self]
 	ownReport.Turn = turn + 1
 	updatedReports := cloneMap(reports)
-	if updatedReports[u.cfg.Self] = ownReport; monitor.Uploader(updatedReports) == u.cfg.Self {
+	if updatedReports[u.cfg.Self] = ownReport; announce.Uploader(updatedReports) == u.cfg.Self {
 		return
 	}
 	u.log.Warn("this node cannot use the store, so another node takes over the backup", "error", why)

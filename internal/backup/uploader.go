@@ -12,7 +12,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/sys/watch"
 )
 
@@ -101,7 +101,7 @@ func (u *Uploader) run(ctx context.Context) {
 	var nextRoundAt, failingSince, probedAt time.Time
 	for {
 		reports := u.cfg.Reports()
-		uploader := monitor.Uploader(reports)
+		uploader := announce.Uploader(reports)
 		u.mergeReports(uploader, reports)
 		pause := roleCheckInterval
 		if began := time.Now(); uploader != u.cfg.Self {

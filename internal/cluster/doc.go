@@ -5,7 +5,8 @@
 // with its broker's health, the groups that it leads, and how far it has applied each log. Announcements are not replicated, and
 // they expire. Durable decisions are committed to the catalog, the metadata in Raft group 0.
 //
-//   - Package monitor exchanges announcements, and builds the Metadata that clients see.
+//   - Package announce defines the announcement, and package monitor exchanges it with the peers.
+//   - Package clientview builds the Metadata that clients see.
 //   - Package fitness decides from announcements which node may lead.
 //   - Package controller transfers leadership, changes membership, and opens and closes partitions.
 //   - Package safety counts complete replicas, and package status reports to operators.

@@ -5,12 +5,12 @@ import (
 	"net/netip"
 
 	"lockstep/configs"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 )
 
 // chooseStandIn returns the node that should hold another node's address, or 0. All nodes compute this from the same reports. A stand-in
 // that holds the address keeps it. Otherwise the next node id after the owner's is chosen, so that the addresses get different stand-ins.
-func chooseStandIn(a configs.FloatingAddress, reports map[int32]*monitor.FloatingReport) (best int32) {
+func chooseStandIn(a configs.FloatingAddress, reports map[int32]*announce.FloatingReport) (best int32) {
 	if reports[a.Node].Entry(a.Address).Held {
 		return 0
 	}
@@ -30,7 +30,7 @@ func chooseStandIn(a configs.FloatingAddress, reports map[int32]*monitor.Floatin
 }
 
 // heldElsewhere reports whether any node other than self reports that it holds the address.
-func heldElsewhere(a configs.FloatingAddress, reports map[int32]*monitor.FloatingReport, self int32) bool {
+func heldElsewhere(a configs.FloatingAddress, reports map[int32]*announce.FloatingReport, self int32) bool {
 	for id, r := range reports {
 		if id != self && r.Entry(a.Address).Held {
 			return true
@@ -45,7 +45,7 @@ func heldElsewhere(a configs.FloatingAddress, reports map[int32]*monitor.Floatin
 //
 // occupants corrects the helper's LastOccupant. The value is empty once a member holds the address. Otherwise it is the foreign machine
 // that the address's owner has seen.
-func (k *Keeper) markForeignOccupants(status helperStatus, reports map[int32]*monitor.FloatingReport) (marked helperStatus,
+func (k *Keeper) markForeignOccupants(status helperStatus, reports map[int32]*announce.FloatingReport) (marked helperStatus,
 	occupants map[netip.Addr]string) {
 	k.memberMACs.record(k.self, k.Report().HardwareAddrs)
 	for id, r := range reports {

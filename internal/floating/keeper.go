@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/configs"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
@@ -25,7 +25,7 @@ import (
 // Cluster is the node's view of itself and of the other nodes.
 type Cluster interface {
 	Changed() (*proxy.View, <-chan struct{})
-	FloatingReports() map[int32]*monitor.FloatingReport
+	FloatingReports() map[int32]*announce.FloatingReport
 	BrokerServes() bool
 	Announce()
 }
@@ -56,7 +56,7 @@ type Keeper struct {
 
 // state is what the Keeper publishes to the rest of the node. It is immutable.
 type state struct {
-	report   *monitor.FloatingReport
+	report   *announce.FloatingReport
 	findings []finding.Finding
 }
 
@@ -79,7 +79,7 @@ func newKeeper(cfg configs.Config, cluster Cluster, peers Peers, log hclog.Logge
 }
 
 // Report returns the state of the addresses for the node's announcement to its peers. It is safe for concurrent use.
-func (k *Keeper) Report() *monitor.FloatingReport { return k.state.Get().report }
+func (k *Keeper) Report() *announce.FloatingReport { return k.state.Get().report }
 
 // Findings returns the problems that lockstep status shows. It is safe for concurrent use.
 func (k *Keeper) Findings() []finding.Finding { return k.state.Get().findings }
@@ -283,11 +283,11 @@ func allLedByOtherNodes(v *proxy.View, node int32) bool {
 }
 
 // buildReport builds the node's report. With canStandIn, the node offers to stand in at every address that its helper can use.
-func (k *Keeper) buildReport(status helperStatus, canStandIn bool) *monitor.FloatingReport {
-	r := new(monitor.FloatingReport)
+func (k *Keeper) buildReport(status helperStatus, canStandIn bool) *announce.FloatingReport {
+	r := new(announce.FloatingReport)
 	for _, a := range k.addresses {
 		s, known := status[a.Address]
-		r.Addresses = append(r.Addresses, monitor.FloatingAddress{Node: a.Node, Address: a.Address, Held: s.Phase == held,
+		r.Addresses = append(r.Addresses, announce.FloatingAddress{Node: a.Node, Address: a.Address, Held: s.Phase == held,
 			ForeignMAC: s.foreignMAC, CanStandIn: canStandIn && known && s.LinkError == "" && s.foreignMAC == "" && a.Node != k.self})
 		r.HardwareAddrs = cmp.Or(r.HardwareAddrs, s.HardwareAddrs)
 	}

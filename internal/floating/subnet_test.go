@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/configs"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/simnet"
 	"lockstep/proxy"
@@ -180,10 +180,10 @@ func (m *machine) neighbours() []*machine {
 	return slices.DeleteFunc(m.reached(), func(other *machine) bool { return m.noCarrier || other.noCarrier })
 }
 
-func (m *machine) FloatingReports() map[int32]*monitor.FloatingReport {
+func (m *machine) FloatingReports() map[int32]*announce.FloatingReport {
 	m.s.mu.Lock()
 	defer m.s.mu.Unlock()
-	reports := make(map[int32]*monitor.FloatingReport)
+	reports := make(map[int32]*announce.FloatingReport)
 	for _, other := range m.reached() {
 		if other.keeper != nil && !other.cutOff && !m.cutOff {
 			reports[other.id] = other.keeper.Report()

@@ -16,11 +16,12 @@ type adminPort struct {
 // newAdminPort takes a nil broker on a witness. It completes the inventory's Config with the parts.
 func newAdminPort(cfg admin.Config, p *parts.Parts, of inventory.Config, broker admin.Broker) *adminPort {
 	of.Monitor = p.Monitor
+	of.Views = p.Publisher
 	of.Requests = p.Requests
 	of.SharePartitions = p.SharePartitions
 	inv := inventory.New(of)
 
-	cluster := &admin.Cluster{Monitor: p.Monitor, Controller: p.Controller, Adopter: p.Adopter, Reporter: p.Reporter, LastHour: p.LastHour,
+	cluster := &admin.Cluster{Monitor: p.Monitor, Publisher: p.Publisher, Controller: p.Controller, Adopter: p.Adopter, Reporter: p.Reporter, LastHour: p.LastHour,
 		Divergence: p.Divergence, Inventory: inv}
 	return &adminPort{admin.New(cfg, cluster, of.Node, broker), inv}
 }

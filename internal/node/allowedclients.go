@@ -5,7 +5,7 @@ import (
 	"net"
 	"net/netip"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/security/allowlist"
 	"lockstep/proxy/server"
 )
@@ -29,7 +29,7 @@ func (n *Node) limitClients(cfg *server.Config) {
 
 // announceAllowed tells the peers whom the keyword cluster admits here. An entry that only repeats it on some node is left out of
 // the settings that status compares.
-func (n *Node) announceAllowed(a *monitor.Announcement) {
+func (n *Node) announceAllowed(a *announce.Announcement) {
 	a.MemberAddresses = n.ports.allowed.MemberAddresses()
 
 	var members []netip.Addr

@@ -25,7 +25,7 @@ type authorization struct {
 	standard        atomic.Bool // its authorizer is Kafka's own, which decides by the ACLs alone
 	deniesByDefault atomic.Bool // since it last came up, it has denied a resource without ACLs
 	authorizer      watch.Value[authgate.Answer]
-	settings        watch.Value[map[string]bool] // see monitor.BrokerReport.AuthorizerSettings
+	settings        watch.Value[map[string]bool] // see announce.BrokerReport.AuthorizerSettings
 	knowsPrincipals bool                         // see clientsHavePrincipals; set before Open
 
 	protections *protections.Watch // set before Open; nil in a command that serves no clients

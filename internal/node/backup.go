@@ -15,8 +15,8 @@ import (
 	"lockstep/internal/backup/restore"
 	"lockstep/internal/backup/store"
 	"lockstep/internal/broker"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/diskspace"
-	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/requests"
 	"lockstep/internal/security/aclsync"
 	"lockstep/proxy/topicsettings"
@@ -38,7 +38,7 @@ type safeguards struct {
 
 func (n *Node) newSafeguards() (s *safeguards, err error) {
 	cfg, self, m := n.cfg, n.cfg.Node.ID, n.parts.Monitor
-	s = &safeguards{n: n, live: &backup.Live{Self: self, ClusterID: cfg.Cluster.ID, Node: n.raft, Monitor: m, Requests: n.parts.Requests,
+	s = &safeguards{n: n, live: &backup.Live{Self: self, ClusterID: cfg.Cluster.ID, Node: n.raft, Monitor: m, Views: n.parts.Publisher, Requests: n.parts.Requests,
 		Defaults: n.topicDefaults, ReadStretch: n.readStretch, SharePartitions: n.parts.SharePartitions}}
 	s.saved = n.newSavedRecords()
 	s.live.Serve()
@@ -85,7 +85,7 @@ func (n *Node) awaitRoom(ctx context.Context, bytes int64, show func(why string)
 }
 
 // announce adds the disk, restore and backup reports to the status that the node broadcasts to its peers.
-func (s *safeguards) announce(a *monitor.Announcement) {
+func (s *safeguards) announce(a *announce.Announcement) {
 	s.saved.announce(a)
 	if a.Disk, a.Restore = s.disk.Report(), s.Report(); s.uploader != nil {
 		a.Backup = new(s.uploader.Report())
@@ -133,7 +133,7 @@ func (n *Node) topicDefaults() map[string]string {
 
 // Now takes a backup point on the uploader, the one node that writes the backup.
 func (s *safeguards) Now(ctx context.Context, full bool) (backup.NowResult, error) {
-	switch id := monitor.Uploader(s.n.parts.Monitor.BackupReports()); id {
+	switch id := announce.Uploader(s.n.parts.Monitor.BackupReports()); id {
 	case 0:
 		return backup.NowResult{}, errors.New("no node that is up, with its broker, has backup.to and a backup.interval: see docs/operating/backup.md")
 	case s.n.cfg.Node.ID:

@@ -14,6 +14,8 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/admin"
 	"lockstep/internal/adopt"
+	"lockstep/internal/cluster/announce"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/cluster/controller"
 	"lockstep/internal/cluster/diskspace"
 	"lockstep/internal/cluster/monitor"
@@ -91,15 +93,15 @@ func adminHostPort(cfg configs.Config) string {
 	return cfg.Admin.Listen
 }
 
-func proxyConfig(cfg configs.Config, log hclog.Logger, v *monitor.Monitor, b *localBroker) server.Config {
+func proxyConfig(cfg configs.Config, log hclog.Logger, v parts.Knowledge, b *localBroker) server.Config {
 	out := server.Config{
 		Upstream:            cmp.Or(cfg.Broker.ClientServer, cfg.Broker.BootstrapServer),
 		UpstreamLogin:       cfg.Broker.ClientsMustLogIn(),
 		BrokerAuthenticates: cfg.Broker.MayRefuseClients(),
 		BrokerDefects:       b.readDefects,
 		BrokerVersions:      func() []kmsg.ApiVersionsResponseApiKey { return offeredByAll(v.BrokerAPIs()) },
-		SearchByTime:        searchByTime(v, b),
-		CorrectByTime:       correctByTime(v, b),
+		SearchByTime:        searchByTime(v.Publisher, b),
+		CorrectByTime:       correctByTime(v.Publisher, b),
 		LinearizableReads:   cfg.Reads == configs.ReadsLinearizable,
 		Limits: server.Limits{
 			MaxFrameBytes:           int(cfg.Limits.MaxFrameBytes),
@@ -131,14 +133,14 @@ func advertisedAs(cfg configs.Config, listener string) proxy.Endpoint {
 	return proxy.Endpoint{}
 }
 
-func controllerConfig(cfg configs.Config, broker func() monitor.BrokerReport, log hclog.Logger) controller.Config {
+func controllerConfig(cfg configs.Config, broker func() announce.BrokerReport, log hclog.Logger) controller.Config {
 	return controller.Config{Self: cfg.Node.ID, AutoRebuild: cfg.Recovery.Rebuild == configs.RebuildAuto, AutoReplace: cfg.Recovery.Replace == configs.ReplaceAuto,
 		ReplicationFactor: cfg.Replication.Factor, ReapAfter: cfg.Raft.ReapAfter, ExcuseAtLimit: cfg.Raft.Log.ExcuseAtLimit, Broker: broker,
 		UnreachableAfter: cfg.Broker.UnreachableAfter, RebalanceDelay: cfg.Raft.LeaderRebalanceDelay, Logger: log}
 }
 
 // announce adds the reports that only a node with a broker has.
-func (n *Node) announce(a *monitor.Announcement) {
+func (n *Node) announce(a *announce.Announcement) {
 	n.safe.announce(a)
 	n.announceAllowed(a)
 	a.Segments, a.Ports = n.segmentsReport(), ports(&n.cfg)
@@ -150,9 +152,9 @@ func (n *Node) announce(a *monitor.Announcement) {
 }
 
 // ports lets status tell an advertised address that leads to another node, or to a broker.
-func ports(cfg *configs.Config) monitor.Ports {
+func ports(cfg *configs.Config) announce.Ports {
 	b := &cfg.Broker
-	p := monitor.Ports{Listeners: make(map[string]string), Broker: []string{b.BootstrapServer, b.ClientServer, b.ClientCertificates.Server}}
+	p := announce.Ports{Listeners: make(map[string]string), Broker: []string{b.BootstrapServer, b.ClientServer, b.ClientCertificates.Server}}
 	for _, l := range cfg.Listeners {
 		p.Listeners[l.Name] = l.Address()
 	}
@@ -170,13 +172,14 @@ func (n *Node) partsConfig() parts.Config {
 	control.BrokerTopics = n.broker.countTopics
 	return parts.Config{
 		StateLimits: statesize.Limits{Memory: cfg.StateBytes()},
-		Monitor: monitor.Config{Self: self, ClusterID: cfg.Cluster.ID, Version: n.program.version, Settings: cfg.Shared(),
+		Views:       viewsConfig(cfg),
+		Monitor: monitor.Config{Self: self, Version: n.program.version, Settings: cfg.Shared(),
 			Broker: n.broker.Report, BrokerChanged: n.broker.health.Changed, Recovery: n.recovery, Reports: n.announce,
 			Findings: []func() []finding.Finding{n.access.Findings, n.certs.Findings, n.retentionFindings, n.topicFindings, n.batchFindings(), n.savedFindings,
 				n.replicas.segments.Findings, n.broker.network.Findings, n.floatingFindings, n.stage.Findings, n.departures.standalone.Findings,
 				n.departures.decisions.Findings, n.broker.auth.protections.Findings, n.ports.issued.Findings, n.program.output.findings},
 			OffsetsRetention: func() time.Duration { return offsetsRetention(cfg.Groups, n.topics) },
-			Lease:            cfg.Raft.LeaderLeaseTimeout, UnreachableAfter: cfg.Broker.UnreachableAfter, Logger: n.log},
+			Logger:           n.log},
 		Requests: requests.Config{Self: self, Groups: groups, Acknowledged: n.throttle.Acknowledged, MaxBatchBytes: int(cfg.Raft.MaxEntryBytes),
 			AcknowledgeAtCommit: cfg.Acknowledge == configs.AcknowledgeCommit,
 			AccessEverywhere:    n.access.AppliedEverywhere,
@@ -204,4 +207,8 @@ func rewriteRoom(disk configs.Disk) func(dir string) int64 {
 		}
 		return d.Free - disk.DataDirReserveOf(d.Total)/2
 	}
+}
+
+func viewsConfig(cfg configs.Config) clientview.Config {
+	return clientview.Config{ClusterID: cfg.Cluster.ID, Lease: cfg.Raft.LeaderLeaseTimeout, UnreachableAfter: cfg.Broker.UnreachableAfter}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/configs"
+	"lockstep/internal/node/parts"
 )
 
 // readElsewhere lists the settings that raftConfig, proxyConfig and controllerConfig do not pass on. Add a setting
@@ -49,7 +50,7 @@ func TestEverySettingIsPassedOn(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return fmt.Sprintf("%+v %+v %+v", raft, proxyConfig(cfg, log, nil, nil), controllerConfig(cfg, nil, log))
+		return fmt.Sprintf("%+v %+v %+v", raft, proxyConfig(cfg, log, parts.Knowledge{}, nil), controllerConfig(cfg, nil, log))
 	}
 	original, before := cfg, passedOn()
 	if passedOn() != before {

@@ -17,6 +17,6 @@ func (n *Node) rebuildPeers(ctx context.Context) (needed int, allowed bool) {
 
 // hostedElsewhere implements apply.Config.Away.
 func (n *Node) hostedElsewhere(tp fsm.TP) bool {
-	g := n.parts.Monitor.GroupOf(tp.Topic, tp.Partition)
+	g := n.parts.Publisher.GroupOf(tp.Topic, tp.Partition)
 	return g != nil && n.parts.Monitor.Away(g)
 }

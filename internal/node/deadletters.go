@@ -18,7 +18,7 @@ func (c deadLetterCluster) BrokerSettings() (all map[string]string, known bool) 
 }
 
 func (c deadLetterCluster) Topic(name string) *proxy.Topic {
-	return c.n.parts.Monitor.View().Topics.Named(name)
+	return c.n.parts.Publisher.View().Topics.Named(name)
 }
 
 func (c deadLetterCluster) CreateTopic(ctx context.Context, name string, config map[string]string) error {

@@ -30,7 +30,7 @@ func (n *Node) floatListeners(cfg *server.Config) {
 		return
 	}
 
-	n.ports.floating = floating.NewKeeper(n.cfg, n.parts.Monitor, n.raft, n.log.Named("floating"))
+	n.ports.floating = floating.NewKeeper(n.cfg, n.parts.Knowledge(), n.raft, n.log.Named("floating"))
 	cfg.Admission.StandsIn = n.ports.floating.StandsIn
 	for i := range cfg.Listeners {
 		l := &cfg.Listeners[i]

@@ -80,7 +80,7 @@ func (n *Node) throttleReports() (all []*throttle.Report) {
 }
 
 func (n *Node) runThrottle(ctx context.Context) {
-	n.throttle.Awaited = func() bool { return n.parts.Monitor.CopyAwaited(n.topicDefaults) }
+	n.throttle.Awaited = func() bool { return n.parts.Publisher.CopyAwaited(n.topicDefaults) }
 	n.throttle.Run(ctx, n.throttleReports, n.parts.Requests.ProducersWait)
 }
 

@@ -15,7 +15,7 @@ import (
 
 	"lockstep/internal/broker"
 	"lockstep/internal/broker/examine"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
@@ -324,9 +324,9 @@ func (b *localBroker) Session(ctx context.Context) (apply.Session, error) {
 }
 
 // Report returns what this node announces about its broker.
-func (b *localBroker) Report() monitor.BrokerReport {
+func (b *localBroker) Report() announce.BrokerReport {
 	s := b.health.State()
-	r := monitor.BrokerReport{Up: s.Up, Since: s.Since, Error: s.Err, Fault: s.Fault, Kind: s.Kind, Authorizer: b.auth.authorizer.Get().Has, APIs: b.features.apis.Get(),
+	r := announce.BrokerReport{Up: s.Up, Since: s.Since, Error: s.Err, Fault: s.Fault, Kind: s.Kind, Authorizer: b.auth.authorizer.Get().Has, APIs: b.features.apis.Get(),
 		AuthorizerSettings: b.auth.settings.Get(), MetadataVersion: b.features.metadata.Get(), ApacheKafka: b.features.isKafka.Load()}
 	if known := b.profile.Get(); known != nil {
 		p := *known

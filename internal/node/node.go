@@ -21,11 +21,12 @@ import (
 	"lockstep/internal/adopt/protections"
 	"lockstep/internal/adopt/standalone"
 	"lockstep/internal/broker"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/topicdefaults"
 	"lockstep/internal/floating"
 	"lockstep/internal/groups/sharepartition"
 	"lockstep/internal/node/firstwrite"
+	"lockstep/internal/node/parts"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/apply/stale"
@@ -151,7 +152,7 @@ func (n *Node) build() (err error) {
 }
 
 func (n *Node) newProxy() (*server.Server, error) {
-	cfg := proxyConfig(n.cfg, n.log, n.parts.Monitor, n.broker)
+	cfg := proxyConfig(n.cfg, n.log, n.parts.Knowledge(), n.broker)
 	cfg.BrokerAuthorizes, cfg.HostRules = n.ports.gate.Authorizes, n.ports.gate.HostRules
 	cfg.Admission.Refusals = []server.Refusal{n.ports.gate.Refuses, n.broker.auth.protections.Refuses}
 	cfg.Admission.ACLsChanged = n.access.ACLsChanged
@@ -181,11 +182,11 @@ func (n *Node) newProxy() (*server.Server, error) {
 	n.limitClients(&cfg)
 	fitConnections(&cfg.Limits, n.cfg, openFiles(), cfg.Logger)
 	forClients := struct {
-		*monitor.Monitor
+		parts.Knowledge
 		*requests.Requests
 		*sharepartition.Manager
 		*requests.Tails
-	}{n.parts.Monitor, n.parts.Requests, n.parts.SharePartitions, n.newTails()}
+	}{n.parts.Knowledge(), n.parts.Requests, n.parts.SharePartitions, n.newTails()}
 	s, err := server.New(cfg, forClients, n.parts.Requests)
 	if err != nil {
 		return nil, fmt.Errorf("kafka listeners: %w", err)
@@ -264,11 +265,11 @@ func (c brokerCheck) Ahead(ctx context.Context, groups []*fsm.Group, copied bool
 }
 
 // recovery reports the size of this node's Raft logs and the progress of its copies.
-func (n *Node) recovery() monitor.RecoveryReport {
-	return monitor.Report(n.applier.Metrics(), n.replicas.fetcher.Progress(), n.replicas.rebuilder.Scrub(), logReport(n.raft), n.throttle.Report())
+func (n *Node) recovery() announce.RecoveryReport {
+	return announce.Report(n.applier.Metrics(), n.replicas.fetcher.Progress(), n.replicas.rebuilder.Scrub(), logReport(n.raft), n.throttle.Report())
 }
 
-func logReport(raft *raftnode.Node) (l monitor.LogReport) {
+func logReport(raft *raftnode.Node) (l announce.LogReport) {
 	for _, g := range raft.Groups() {
 		s := g.LogStatus()
 		l.Bytes, l.Retained, l.Limit, l.Disk = l.Bytes+s.LogBytes, l.Retained+s.RetainedBytes, l.Limit+s.LimitBytes, l.Disk+s.DiskBytes
@@ -306,7 +307,7 @@ func (n *Node) Open() error {
 		n.background.passing.Go(func() {
 			passLeader(following, n.cfg.Node.ID, &g.Leader, func(follows, leads bool) {
 				n.applier.AllowLinger(g.ID, follows)
-				n.applier.Promises().AllowPromises(g.ID, leads)
+				n.applier.AllowPromises(g.ID, leads)
 			})
 		})
 	}
@@ -351,7 +352,7 @@ func (n *Node) Drain(ctx context.Context) {
 	if err := n.proxy.Shutdown(ctx); err != nil {
 		n.log.Warn("some clients were disconnected", "error", err)
 	}
-	if !n.applier.Promises().FlushPromised(ctx) {
+	if !n.applier.FlushPromised(ctx) {
 		n.log.Warn("the broker is missing acknowledged records, which the Raft logs keep", "next", "start this node again before you use its broker without it")
 	}
 	n.departures.standalone.CatchUp(ctx)

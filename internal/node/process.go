@@ -8,7 +8,6 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/adopt/leaving"
-	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/cluster/topicdefaults"
 	"lockstep/internal/node/parts"
@@ -21,7 +20,7 @@ type Process interface {
 	Open() error
 	Drain(ctx context.Context)
 	Close() error
-	Monitor() *monitor.Monitor
+	Monitor() parts.Knowledge
 	Status() status.Cluster
 	Addrs() []net.Addr
 	Failed() (raft, applier <-chan struct{})
@@ -81,7 +80,7 @@ func (c *core) initRaft(broker raftnode.LocalBroker) error {
 }
 
 // Monitor returns what the node knows of the cluster.
-func (c *core) Monitor() *monitor.Monitor { return c.parts.Monitor }
+func (c *core) Monitor() parts.Knowledge { return c.parts.Knowledge() }
 
 // Status reports on the cluster as the node sees it.
 func (c *core) Status() status.Cluster { return c.parts.Reporter.Status() }

@@ -3,7 +3,7 @@ package node
 import (
 	"context"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/sys/advice"
 	"lockstep/internal/sys/finding"
 )
@@ -21,7 +21,7 @@ func (b *localBroker) disablesDeletion() bool { return b.auth.protections.State(
 
 // withAddedProtections reports the broker as unusable while the node refuses its clients. The other nodes then take its leaderships
 // and its floating address, and send no client here. A running broker still gets all records.
-func (b *localBroker) withAddedProtections(r monitor.BrokerReport) monitor.BrokerReport {
+func (b *localBroker) withAddedProtections(r announce.BrokerReport) announce.BrokerReport {
 	if b.auth.protections == nil {
 		return r
 	}

@@ -122,12 +122,10 @@ func (n *Node) replicasForParts() parts.Applier {
 	a := n.applier
 	return struct {
 		*apply.Applier
-		apply.LogStarts
-		apply.RefusedBatches
 		apply.Replicas
 		*topics.Keeper
 		*rebuild.Rebuilder
-	}{a, a.LogStarts(), a.RefusedBatches(), a.Replicas(), n.replicas.topics, n.replicas.rebuilder}
+	}{a, a.Replicas(), n.replicas.topics, n.replicas.rebuilder}
 }
 
 // replicasForShares returns what share groups need.

@@ -4,16 +4,11 @@ import (
 	"context"
 
 	"lockstep/internal/broker"
-	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/retention"
 	"lockstep/internal/sys/finding"
 )
 
 func (n *Node) newRetention() *retention.Enforcer {
-	applier := struct {
-		*apply.Applier
-		apply.LogStarts
-	}{n.applier, n.applier.LogStarts()}
 	return retention.New(retention.Config{Self: n.cfg.Node.ID, CheckInterval: n.cfg.Topics.RetentionCheckInterval,
 		Defaults: func() (map[string]string, bool) {
 			s := n.topics.State()
@@ -21,7 +16,7 @@ func (n *Node) newRetention() *retention.Enforcer {
 		},
 		DeleteByMs:  n.parts.Monitor.DeleteByMs,
 		Limitations: n.broker.limitations.Get, Away: n.parts.Monitor.Away, Copies: n.parts.Monitor,
-		Broker: n.broker, Applier: applier, Topics: n.replicas.topics, Peers: n.replicas.fetcher,
+		Broker: n.broker, Applier: n.applier, Topics: n.replicas.topics, Peers: n.replicas.fetcher,
 		Proposer: n.parts.Requests, Logger: n.log}, n.raft)
 }
 

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/logrescue"
-	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/saved"
@@ -39,12 +39,13 @@ type savedRecords struct {
 func (n *Node) newSavedRecords() savedRecords {
 	store := n.replicas.saved
 	n.raft.Handle(transport.MethodProduceSaved, peercall.Handler("a batch of saved records", savedProducer{n}.produceHere))
-	rescuer := &logrescue.Rescuer{Self: n.cfg.Node.ID, Local: logrescue.Serve(n.raft).WithSpool(n.applier.Replicas().Spooled), Monitor: n.parts.Monitor, Store: store}
+	rescuer := &logrescue.Rescuer{Self: n.cfg.Node.ID, Local: logrescue.Serve(n.raft).WithSpool(n.applier.Replicas().Spooled), Monitor: n.parts.Monitor,
+		Views: n.parts.Publisher, Store: store}
 	return savedRecords{store, n, rescuer}
 }
 
 // SaveLosses implements admin.Saved.
-func (s savedRecords) SaveLosses(ctx context.Context, losses []monitor.LastReplica) (logrescue.Report, error) {
+func (s savedRecords) SaveLosses(ctx context.Context, losses []announce.LastReplica) (logrescue.Report, error) {
 	return s.rescuer.Save(ctx, losses)
 }
 
@@ -53,7 +54,7 @@ func (s savedRecords) countWaiting(ctx context.Context) {
 	damaged := func() map[uint64]bool {
 		waits := make(map[uint64]bool)
 		for _, r := range s.n.parts.Controller.Rebuilds() {
-			if r.Stage != monitor.StageCopying {
+			if r.Stage != announce.StageCopying {
 				waits[r.TopicID] = r.Reason != ""
 			}
 		}
@@ -62,7 +63,7 @@ func (s savedRecords) countWaiting(ctx context.Context) {
 	s.CountWaiting(ctx, damaged, s.n.replicas.rebuilder.TopicToSearch)
 }
 
-func (s savedRecords) announce(a *monitor.Announcement) {
+func (s savedRecords) announce(a *announce.Announcement) {
 	a.Recovery.Saved, a.Recovery.Unsaved = s.Records()
 }
 
@@ -143,7 +144,7 @@ func (p savedProducer) topic(ctx context.Context, name string) (*proxy.Topic, er
 		return nil, err
 	}
 
-	t := p.n.parts.Monitor.View().Topics.Named(name)
+	t := p.n.parts.Publisher.View().Topics.Named(name)
 	if t == nil || len(t.Partitions) == 0 || name == proxy.OffsetsTopic {
 		return nil, fmt.Errorf("the cluster has no topic %q: create it first", name)
 	}
@@ -175,7 +176,7 @@ func (p savedProducer) Produce(ctx context.Context, topic string, partition int3
 }
 
 func (p savedProducer) produceAtLeader(ctx context.Context, b savedBatch) (savedOutcome, error) {
-	t := p.n.parts.Monitor.View().Topics.Named(b.Topic)
+	t := p.n.parts.Publisher.View().Topics.Named(b.Topic)
 	if t == nil || !t.Has(b.Partition) {
 		return savedOutcome{kerr.InvalidTopicException.Code, "It was deleted."}, nil
 	}

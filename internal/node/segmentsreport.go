@@ -4,14 +4,14 @@ import (
 	"context"
 	"slices"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/replica/copytime"
 )
 
 // segmentsReport says how this node writes new replicas.
-func (n *Node) segmentsReport() *monitor.SegmentsReport {
+func (n *Node) segmentsReport() *announce.SegmentsReport {
 	s := n.replicas.segments.Status()
-	r := &monitor.SegmentsReport{Enabled: s.Enabled, Usable: s.Usable, Reason: s.Reason, Loads: s.Topics}
+	r := &announce.SegmentsReport{Enabled: s.Enabled, Usable: s.Usable, Reason: s.Reason, Loads: s.Topics}
 	if r.Expected() {
 		return r
 	}

@@ -34,7 +34,7 @@ func (k keptNode) SharePositions(group string) []proxy.SharePosition {
 
 func (k keptNode) Cluster() standalone.Cluster {
 	n := k.n
-	published, _ := n.parts.Monitor.Published()
+	published, _ := n.parts.Publisher.Published()
 	c := standalone.Cluster{ID: n.cfg.Cluster.ID, Node: n.cfg.Node.ID, Term: published.HighestTerm()}
 	c.Incomplete = safety.Count(safety.Observe(n.raft, n.parts.Monitor.Announcements(), true)).IncompleteReason(c.Node)
 	for _, g := range n.raft.Groups() {

@@ -7,7 +7,7 @@ import (
 
 func (n *Node) newTails() *requests.Tails {
 	return &requests.Tails{
-		Source:                 n.applier.Promises(),
+		Source:                 n.applier,
 		Access:                 n.access,
 		AcknowledgeAtCommit:    n.cfg.Acknowledge == configs.AcknowledgeCommit,
 		AuthorizerHasACLs:      n.cfg.Broker.AuthorizerHasACLs,

@@ -5,14 +5,14 @@ import (
 	"fmt"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/replica/timesearch"
 	"lockstep/proxy"
 	"lockstep/proxy/server"
 )
 
 // searchByTime serves ListOffsets by timestamp. It fetches as the node's user, because the client may lack the Read permission.
-func searchByTime(v *monitor.Monitor, b *localBroker) server.TimeSearch {
+func searchByTime(v *clientview.Publisher, b *localBroker) server.TimeSearch {
 	return func(ctx context.Context, topic *proxy.Topic, partition int32, ms int64, committed bool) (server.Found, error) {
 		log, _ := logToSearch(v, topic, partition, committed)
 		if log == nil {
@@ -24,7 +24,7 @@ func searchByTime(v *monitor.Monitor, b *localBroker) server.TimeSearch {
 }
 
 // correctByTime corrects a broker's search by timestamp in a partition that has had transactions, or was adopted or restored.
-func correctByTime(v *monitor.Monitor, b *localBroker) server.TimeCorrection {
+func correctByTime(v *clientview.Publisher, b *localBroker) server.TimeCorrection {
 	return func(ctx context.Context, topic *proxy.Topic, partition int32, ms int64, committed bool, brokers server.Found) (server.Found, error) {
 		log, hadTransactions := logToSearch(v, topic, partition, committed)
 		if log == nil {
@@ -42,7 +42,7 @@ func correctByTime(v *monitor.Monitor, b *localBroker) server.TimeCorrection {
 }
 
 // logToSearch returns nil if the partition is closed.
-func logToSearch(v *monitor.Monitor, topic *proxy.Topic, partition int32, committed bool) (log *timesearch.Log, hadTransactions bool) {
+func logToSearch(v *clientview.Publisher, topic *proxy.Topic, partition int32, committed bool) (log *timesearch.Log, hadTransactions bool) {
 	g := v.GroupOf(topic.ID, partition)
 	if g == nil {
 		return nil, false

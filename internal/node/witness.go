@@ -8,6 +8,7 @@ import (
 
 	"lockstep/internal/admin/inventory"
 	"lockstep/internal/adopt"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/logrescue"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/statesize"
@@ -44,15 +45,16 @@ func newWitness(c core) (Process, error) {
 // partsConfig configures all components, because a witness may briefly lead any Raft group.
 func (w *witness) partsConfig() parts.Config {
 	cfg, self, largest := w.cfg, w.cfg.Node.ID, int(w.cfg.Raft.MaxEntryBytes)
-	noBroker := func() monitor.BrokerReport { return monitor.BrokerReport{Witness: true} }
+	noBroker := func() announce.BrokerReport { return announce.BrokerReport{Witness: true} }
 	return parts.Config{
 		StateLimits: statesize.Limits{Memory: cfg.StateBytes()},
-		Monitor: monitor.Config{Self: self, ClusterID: cfg.Cluster.ID, Version: w.program.version, Settings: cfg.Shared(),
+		Views:       viewsConfig(cfg),
+		Monitor: monitor.Config{Self: self, Version: w.program.version, Settings: cfg.Shared(),
 			Broker: noBroker, BrokerChanged: func() <-chan struct{} { return nil },
-			Recovery:         func() monitor.RecoveryReport { return monitor.RecoveryReport{Log: logReport(w.raft)} },
+			Recovery:         func() announce.RecoveryReport { return announce.RecoveryReport{Log: logReport(w.raft)} },
 			Findings:         []func() []finding.Finding{w.certs.Findings, w.program.output.findings},
 			OffsetsRetention: func() time.Duration { return offsetsRetention(cfg.Groups, w.topics) },
-			Lease:            cfg.Raft.LeaderLeaseTimeout, UnreachableAfter: cfg.Broker.UnreachableAfter, Logger: w.log},
+			Logger:           w.log},
 		Requests: requests.Config{Self: self, Groups: uint32(cfg.Raft.Groups), MaxBatchBytes: largest,
 			GroupSettings: func() coordinator.Settings { return groupSettings(nil, largest) }, Logger: w.log},
 		Controller:   controllerConfig(cfg, noBroker, w.log),

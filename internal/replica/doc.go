@@ -5,6 +5,7 @@
 // broker, and that a replica which is known to be wrong is not served.
 //
 //   - apply writes each committed batch to the broker exactly once.
+//   - replicastate says what a broker has of each partition, and what may be concluded from that.
 //   - repair copies missing batches from another node's broker, and verifies the local broker's logs.
 //   - rebuild deletes a quarantined replica, so that it is copied again.
 //   - throttle limits the rate of copies, and copytime estimates their duration.

@@ -8,7 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/testkit/clustertest"
@@ -52,8 +53,8 @@ func (s *unwrittenBatch) brokersEndAt(end int64) {
 
 // handOver stops the leader's broker, and returns when another node leads.
 func (s *unwrittenBatch) handOver() {
-	s.lead.Broker.Set(monitor.BrokerReport{Error: "connection refused"})
-	s.Sees(s.lead, "another leader", func(p *monitor.Published) bool {
+	s.lead.Broker.Set(announce.BrokerReport{Error: "connection refused"})
+	s.Sees(s.lead, "another leader", func(p *clientview.Published) bool {
 		id := p.Leaders[clustertest.TopicGroup(s.topic, 0)]
 		return id > 0 && id != s.lead.ID
 	})

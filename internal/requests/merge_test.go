@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/kafkawire"
@@ -27,7 +27,7 @@ type merging struct {
 func newMerging(t *testing.T, r *clustertest.Rig, name string) *merging {
 	m := &merging{Rig: r, t: t, topic: r.Create(r.Members[1], name, 1)}
 	m.lead = r.LeaderOf(clustertest.TopicGroup(m.topic, 0))
-	r.Sees(m.lead, "the topic", func(s *monitor.Published) bool { return s.View.Topics.Named(name) != nil })
+	r.Sees(m.lead, "the topic", func(s *clientview.Published) bool { return s.View.Topics.Named(name) != nil })
 	m.lead.Applier.Edit(func() { m.lead.Applier.Stalled = true })
 	return m
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/proxy"
 )
 
@@ -21,7 +21,7 @@ func (rq *Requests) awaitMinLevel(ctx context.Context) error {
 
 	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()
-	if rq.awaitView(ctx, func(*monitor.Published) bool { return rq.hasMinLevel() }) != nil {
+	if rq.awaitView(ctx, func(*clientview.Published) bool { return rq.hasMinLevel() }) != nil {
 		return errBelowMinLevel
 	}
 	return nil

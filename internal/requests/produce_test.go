@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/requests"
 	"lockstep/internal/testkit/clustertest"
@@ -51,7 +51,7 @@ func TestAppend(t *testing.T) {
 			t.Errorf("larger than an entry: %+v", a)
 		}
 		other := r.Members[lead.ID%3+1]
-		r.Sees(other, "the topic", func(s *monitor.Published) bool { return s.View.Topics.Named("t") != nil })
+		r.Sees(other, "the topic", func(s *clientview.Published) bool { return s.View.Topics.Named("t") != nil })
 		if a := r.Produce(other, topic, 0, clustertest.Batch(pid, 3, "v")); a.Code != kerr.NotLeaderForPartition.Code {
 			t.Errorf("at another node: %+v", a)
 		}
@@ -162,15 +162,15 @@ func TestDeposedLeaderAcknowledgesNothing(t *testing.T) {
 			}
 		}
 		for _, m := range r.Members {
-			r.Sees(m, "another leader", func(s *monitor.Published) bool {
+			r.Sees(m, "another leader", func(s *clientview.Published) bool {
 				return m == old && s.Leaders[group] != old.ID || s.Leaders[group] > 0 && s.Leaders[group] != old.ID
 			})
 		}
 		next := r.Members[old.ID%3+1]
-		r.Sees(next, "the new leader", func(s *monitor.Published) bool { return s.Leaders[group] > 0 })
+		r.Sees(next, "the new leader", func(s *clientview.Published) bool { return s.Leaders[group] > 0 })
 		published, _ := next.Cluster.Published()
 		next = r.Members[published.Leaders[group]]
-		r.Sees(next, "itself as the leader", func(s *monitor.Published) bool { return s.Leaders[group] == next.ID })
+		r.Sees(next, "itself as the leader", func(s *clientview.Published) bool { return s.Leaders[group] == next.ID })
 		end, err := next.Cluster.EndOffset(r.Ctx(), topic, 0, true)
 		if err != nil || end < int64(1+acked) {
 			t.Fatalf("%d batches were acknowledged, the new leader has %d, %v", 1+acked, end, err)
@@ -183,7 +183,7 @@ func TestDeposedLeaderAcknowledgesNothing(t *testing.T) {
 			a := r.Produce(next, topic, 0, clustertest.Batch(pid, int32(i)+1, "lost?"))
 			for a.Code == kerr.NotLeaderForPartition.Code || a.Code == kerr.RequestTimedOut.Code { // as clients do: the leader may have changed again
 				var id int32
-				r.Sees(next, "a leader", func(s *monitor.Published) bool { id = s.Leaders[group]; return id > 0 && id != old.ID })
+				r.Sees(next, "a leader", func(s *clientview.Published) bool { id = s.Leaders[group]; return id > 0 && id != old.ID })
 				next = r.Members[id]
 				a = r.Produce(next, topic, 0, clustertest.Batch(pid, int32(i)+1, "lost?"))
 			}
@@ -236,7 +236,7 @@ func TestProducerIDsAreUnique(t *testing.T) {
 		wg.Wait()
 		r.Stop(2)
 		r.Start(2)
-		r.Sees(r.Members[2], "the catalog", func(s *monitor.Published) bool { return s.View.CatalogReady })
+		r.Sees(r.Members[2], "the catalog", func(s *clientview.Published) bool { return s.View.CatalogReady })
 		take(r.Members[2], 10)
 	})
 }

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
 )
@@ -23,7 +23,7 @@ func TestReassignmentChangesOnlyWhatIsShown(t *testing.T) {
 		}
 
 		r.Stop(3)
-		r.Sees(m, "two copies of every partition", func(s *monitor.Published) bool {
+		r.Sees(m, "two copies of every partition", func(s *clientview.Published) bool {
 			return !slices.ContainsFunc(s.View.Topics.Named("t").Partitions, func(p proxy.Partition) bool {
 				inSync, _ := p.Copies()
 				return inSync != 2 || p.Leader < 0 || p.Leader == 3

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
 )
@@ -22,7 +22,7 @@ func TestRefusedFirstBatch(t *testing.T) {
 		group, pid := clustertest.TopicGroup(topic, 0), fsm.ClientProducerBase
 		refuse := func(m *clustertest.Member) bool {
 			r.LevelIs(m, fsm.FeatureLevel)
-			r.Sees(m, "the topic", func(s *monitor.Published) bool { return s.View.Topics.Named("t") != nil })
+			r.Sees(m, "the topic", func(s *clientview.Published) bool { return s.View.Topics.Named("t") != nil })
 			noted := make(chan bool)
 			m.Cluster.Refused(proxy.RefusedBatch{Partition: topic.At(0), Producer: pid, Count: 2}, time.Now().Add(clustertest.Wait), func(ok bool) { noted <- ok })
 			return <-noted

@@ -11,7 +11,8 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/cluster/statesize"
 	"lockstep/internal/groups/coordinator"
 	"lockstep/internal/raft/raftnode"
@@ -68,12 +69,12 @@ type Applier interface {
 // View is what this node knows about the others (monitor.Monitor).
 type View interface {
 	// Published returns the view that clients see, and a channel that is closed at the next one.
-	Published() (*monitor.Published, <-chan struct{})
-	Announcements() map[int32]*monitor.Announcement
+	Published() (*clientview.Published, <-chan struct{})
+	Announcements() map[int32]*announce.Announcement
 	GroupOf(topic uint64, partition int32) *raftnode.Group
 	LeadershipConfirmed() bool
 	MayPromise(g *raftnode.Group) bool
-	RetentionSettings() monitor.RetentionSettings
+	RetentionSettings() announce.RetentionSettings
 }
 
 // TopicChecker asks all brokers about a topic before it is created.

@@ -5,7 +5,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/groups/coordinator"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
@@ -30,7 +30,7 @@ func awaitCoordinator(r *clustertest.Rig) (*clustertest.Member, *coordinator.Coo
 	r.T.Helper()
 	leader, c := r.Coordinator()
 	for _, m := range r.Members {
-		r.Sees(m, "the catalog's leader coordinate", func(s *monitor.Published) bool { return s.View.Coordinator == leader.ID })
+		r.Sees(m, "the catalog's leader coordinate", func(s *clientview.Published) bool { return s.View.Coordinator == leader.ID })
 	}
 	return leader, c
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
 )
@@ -35,7 +35,7 @@ func TestCreationDoesNotWaitForBrokers(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, m := range r.Members {
-			r.Sees(m, "partitions without leaders", func(s *monitor.Published) bool {
+			r.Sees(m, "partitions without leaders", func(s *clientview.Published) bool {
 				_, code := s.View.Serves("large", 699)
 				return clustertest.Leads(s, "large", 699) == -1 && clustertest.Leads(s, "small", 0) == -1 && code == kerr.NotLeaderForPartition.Code
 			})
@@ -43,6 +43,6 @@ func TestCreationDoesNotWaitForBrokers(t *testing.T) {
 		for _, m := range r.Members {
 			m.Applier.Edit(func() { clear(m.Applier.Unready) })
 		}
-		r.Sees(via, "leaders", func(s *monitor.Published) bool { return clustertest.Leads(s, "large", 699) > 0 })
+		r.Sees(via, "leaders", func(s *clientview.Published) bool { return clustertest.Leads(s, "large", 699) > 0 })
 	})
 }

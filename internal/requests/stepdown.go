@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/sys/watch"
 )
 
@@ -48,7 +48,7 @@ func (ga *groupAppends) awaitSuccessor(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, successorWait)
 	defer cancel()
 
-	watch.Until(ctx, ga.requests.view.Published, func(published *monitor.Published) bool {
+	watch.Until(ctx, ga.requests.view.Published, func(published *clientview.Published) bool {
 		leader := published.Leaders[ga.group.ID]
 		return leader > 0 && leader != ga.requests.cfg.Self
 	})

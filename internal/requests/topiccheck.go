@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
 )
@@ -60,7 +60,7 @@ func (rq *Requests) awaitCreated(ctx context.Context, id uint64, spec proxy.Topi
 	verdict := make(chan error, 1)
 	go rq.checkAgain(id, spec, wait, verdict)
 
-	err := rq.awaitTopic(moment, id, func(s *monitor.Published) bool {
+	err := rq.awaitTopic(moment, id, func(s *clientview.Published) bool {
 		t := s.Topic(id, spec.Name)
 		return t != nil && t.Leaderless() == 0 || s.Leaderless() > maxLeaderlessToWait
 	})

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/proxy"
 )
 
@@ -57,7 +57,7 @@ func (rq *Requests) AlterTopicConfig(ctx context.Context, name string, change fu
 func (rq *Requests) awaitConfigured(ctx context.Context, id, revision uint64) error {
 	// The first version in which the revision was seen is enough. The view may never catch up with a catalog that keeps changing.
 	var version uint64
-	return rq.awaitTopic(ctx, id, func(s *monitor.Published) bool {
+	return rq.awaitTopic(ctx, id, func(s *clientview.Published) bool {
 		rq.node.Catalog().Read(func(g *fsm.Group) {
 			if t := g.Catalog.Topics[id]; version == 0 && t != nil && t.Configured >= revision {
 				version = g.Catalog.Version

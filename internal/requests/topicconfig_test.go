@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
 )
@@ -45,7 +45,7 @@ func TestTopicConfigFromEveryNode(t *testing.T) {
 		wg.Wait()
 		want := strconv.Itoa(3 * each)
 		for _, m := range r.Members {
-			r.Sees(m, "every change", func(s *monitor.Published) bool { return s.View.Topics.Named("a").Config["retention.ms"] == want })
+			r.Sees(m, "every change", func(s *clientview.Published) bool { return s.View.Topics.Named("a").Config["retention.ms"] == want })
 			for g := range uint32(clustertest.Groups) {
 				r.Holds(m, g, "the settings", func(s *fsm.Group) (ok bool) {
 					for _, o := range s.Topics {
@@ -80,7 +80,7 @@ func TestTopicHereAtAFollower(t *testing.T) {
 			}
 			m := r.Members[int32(1+i/4)]
 			var topic *proxy.Topic
-			r.Sees(m, "the topic", func(s *monitor.Published) bool {
+			r.Sees(m, "the topic", func(s *clientview.Published) bool {
 				topic = s.View.Topics.Named(name)
 				return topic != nil && len(topic.Partitions) > 0
 			})

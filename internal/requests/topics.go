@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/raft/proposer"
 	"lockstep/proxy"
 )
@@ -36,7 +36,7 @@ func (rq *Requests) Submit(ctx context.Context, group uint32, kind fsm.Kind, bod
 }
 
 // awaitView waits until ok accepts the published view.
-func (rq *Requests) awaitView(ctx context.Context, ok func(*monitor.Published) bool) error {
+func (rq *Requests) awaitView(ctx context.Context, ok func(*clientview.Published) bool) error {
 	for {
 		s, changed := rq.view.Published()
 		if ok(s) {
@@ -59,14 +59,14 @@ func (rq *Requests) UpToDate(ctx context.Context) error {
 	}
 	var version uint64
 	rq.node.Catalog().Read(func(g *fsm.Group) { version = g.Catalog.Version })
-	return rq.awaitView(ctx, func(s *monitor.Published) bool { return s.CatalogVersion() >= version })
+	return rq.awaitView(ctx, func(s *clientview.Published) bool { return s.CatalogVersion() >= version })
 }
 
 // awaitTopic waits until ok accepts the published view, or the topic is deleted. The view may predate the topic, so a topic
 // counts as deleted only if the local catalog had it and then dropped it.
-func (rq *Requests) awaitTopic(ctx context.Context, id uint64, ok func(*monitor.Published) bool) error {
+func (rq *Requests) awaitTopic(ctx context.Context, id uint64, ok func(*clientview.Published) bool) error {
 	seen, gone := false, false
-	err := rq.awaitView(ctx, func(s *monitor.Published) bool {
+	err := rq.awaitView(ctx, func(s *clientview.Published) bool {
 		rq.node.Catalog().Read(func(g *fsm.Group) {
 			t := g.Catalog.Topics[id]
 			seen = seen || t != nil
@@ -108,7 +108,7 @@ func (rq *Requests) DeleteTopic(ctx context.Context, topic *proxy.Topic) error {
 		// The view hides the topic before its name can be reused, so wait for the catalog first.
 		_, changed := rq.node.Catalog().CatalogChanged().Changed()
 		if rq.topicID(name) != id {
-			return rq.awaitView(ctx, func(s *monitor.Published) bool { return s.Topic(id, name) == nil })
+			return rq.awaitView(ctx, func(s *clientview.Published) bool { return s.Topic(id, name) == nil })
 		}
 		select {
 		case <-changed:
@@ -172,7 +172,7 @@ func (rq *Requests) CreatePartitions(ctx context.Context, name string, total int
 
 // AwaitPartitions waits until clients see that many partitions of a topic.
 func (rq *Requests) AwaitPartitions(ctx context.Context, id uint64, name string, total int) error {
-	return rq.awaitTopic(ctx, id, func(s *monitor.Published) bool {
+	return rq.awaitTopic(ctx, id, func(s *clientview.Published) bool {
 		t := s.Topic(id, name)
 		return t != nil && len(t.Partitions) >= total
 	})

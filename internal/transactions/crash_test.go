@@ -13,7 +13,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/testkit/clustertest"
@@ -256,7 +256,7 @@ func TestSecondBatchDoesNotOvertakeTheFirst(t *testing.T) {
 		}
 		r.topic = r.Create(r.Members[1], "orders", 1)
 		m := r.leader(clustertest.TopicGroup(r.topic, 0))
-		r.Sees(m, "the new topic", func(s *monitor.Published) bool { return s.Topic(r.topic.ID, "orders") != nil })
+		r.Sees(m, "the new topic", func(s *clientview.Published) bool { return s.Topic(r.topic.ID, "orders") != nil })
 		first := r.producer("tx", time.Hour)
 		r.is("without time to ask the coordinator", first.sendTo(m, 0, 0), kerr.NotEnoughReplicas)
 		r.is("AddPartitionsToTxn", first.add(0), nil)

@@ -13,7 +13,8 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
@@ -38,7 +39,7 @@ func start(t *testing.T, with starter, edit func(*clustertest.Config)) *rig {
 	})}
 	r.topic = r.Create(r.Members[1], "orders", clustertest.Groups)
 	for _, m := range r.Members {
-		r.Sees(m, "the topic", func(s *monitor.Published) bool { return s.View.Topics.Named("orders") != nil })
+		r.Sees(m, "the topic", func(s *clientview.Published) bool { return s.View.Topics.Named("orders") != nil })
 	}
 	return r
 }
@@ -46,7 +47,7 @@ func start(t *testing.T, with starter, edit func(*clustertest.Config)) *rig {
 // holdsTransactions lets a node's broker pass the examination, unless the test gives it a profile.
 func holdsTransactions(c *clustertest.Config) {
 	report := c.Broker
-	c.Broker = func() monitor.BrokerReport {
+	c.Broker = func() announce.BrokerReport {
 		b := report()
 		if b.Profile == nil {
 			b.Profile = &broker.Profile{Transactions: broker.TransactionSupport{Examined: true, Able: true}}

@@ -10,7 +10,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/fsm/txnids"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/groups/coordinator"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/sys/watch"
@@ -46,7 +46,7 @@ type Applier interface {
 type View interface {
 	GroupOf(topic uint64, partition int32) *raftnode.Group
 	TransactionSupport() (able, known bool, why string)
-	RetentionSettings() monitor.RetentionSettings
+	RetentionSettings() announce.RetentionSettings
 	Throttled(group uint32, tp fsm.TP) (follower int32, clock time.Time)
 }
 

@@ -12,7 +12,8 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/testkit/clustertest"
@@ -222,16 +223,16 @@ func TestSwitchFollowsTheBrokers(t *testing.T) {
 		open, idle := r.producer("a", time.Hour), r.producer("b", time.Hour)
 		open.write(1)
 		failed := &broker.Profile{Transactions: broker.TransactionSupport{Examined: true, Reason: "it writes a marker twice"}}
-		r.Members[3].Broker.Set(monitor.BrokerReport{Up: true, Profile: failed})
+		r.Members[3].Broker.Set(announce.BrokerReport{Up: true, Profile: failed})
 		for _, m := range r.Members {
-			r.Sees(m, "why there are no transactions", func(s *monitor.Published) bool {
+			r.Sees(m, "why there are no transactions", func(s *clientview.Published) bool {
 				return !s.View.Transactions && strings.Contains(s.View.NoTransactions, "node 3") && strings.Contains(s.View.NoTransactions, "a marker twice")
 			})
 		}
 		r.is("a new transaction", idle.add(1), kerr.InvalidTxnState)
 		r.is("an open one ends", open.end(true), nil)
 		r.ends(0, 2, 0)
-		r.Members[3].Broker.Set(monitor.BrokerReport{Up: true})
+		r.Members[3].Broker.Set(announce.BrokerReport{Up: true})
 		r.Reports(r.Members[2], "transactions", func(s status.Cluster) bool { return s.Transactions.On && s.Transactions.Reason == "" })
 		r.Stop(3) // that says nothing about its broker
 		idle.write(1)

@@ -7,7 +7,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/testkit/clustertest"
 )
@@ -23,7 +23,7 @@ func TestTransactionsWithAWitness(t *testing.T) {
 			}
 		})}
 		r.topic = r.Create(r.Members[1], "orders", clustertest.Groups)
-		r.Sees(r.Members[2], "transactions and the topic", func(s *monitor.Published) bool { return s.View.Transactions && s.View.Topics.Named("orders") != nil })
+		r.Sees(r.Members[2], "transactions and the topic", func(s *clientview.Published) bool { return s.View.Transactions && s.View.Topics.Named("orders") != nil })
 		c := r.producer("a", time.Hour)
 		c.write(0, 1, 2)
 		slow := r.LeaderOf(1)

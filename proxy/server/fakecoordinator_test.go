@@ -82,13 +82,6 @@ func (c *fakeCatalog) HasGroup(group string) bool {
 	return known
 }
 
-// Topics implements coordinator.Log.
-func (c *fakeCatalog) Topics(known uint64) *coordinator.Topics {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return coordinator.TopicsOf(c.state.Catalog, known)
-}
-
 // ConfirmLeadership implements coordinator.Log.
 func (c *fakeCatalog) ConfirmLeadership(done func(error)) { go done(nil) }
 

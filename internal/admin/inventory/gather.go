@@ -70,16 +70,16 @@ func (inv *Inventory) gather(ctx context.Context) *facts {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 
-	leaders := backup.Live{Self: inv.cfg.Self, Node: node, Monitor: monitor, SharePartitions: inv.cfg.SharePartitions}
+	leaders := backup.Live{Self: inv.cfg.Self, Node: node, Monitor: monitor, Views: inv.cfg.Views, SharePartitions: inv.cfg.SharePartitions}
 	var asking sync.WaitGroup
 	asking.Go(func() { f.logs, _ = leaders.Logs(ctx) }) // a warning counts the logs that are missing
 	asking.Go(func() { f.reports = inv.askNodes(ctx) })
 	asking.Go(func() { inv.askSharePositions(ctx, f.groups) })
 	asking.Wait()
 
-	published, _ := monitor.Published()
+	published, _ := inv.cfg.Views.Published()
 	f.leaders = published.Leaders
-	f.view = monitor.View()
+	f.view = inv.cfg.Views.View()
 	f.replicas = safety.Count(safety.Observe(node, monitor.Announcements(), f.view.CatalogReady)).Replicas
 	return f
 }

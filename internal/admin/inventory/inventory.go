@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/groups/sharepartition"
 	"lockstep/internal/raft/raftnode"
@@ -32,6 +33,7 @@ type Config struct {
 	Self            int32
 	Node            *raftnode.Node
 	Monitor         *monitor.Monitor
+	Views           *clientview.Publisher
 	Requests        *requests.Requests
 	SharePartitions *sharepartition.Manager
 	// Sizes asks the local broker. It is nil on a witness.

@@ -15,7 +15,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
 	"lockstep/internal/backup"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
@@ -131,7 +131,7 @@ func TestEveryNodeAnswersWhileTheClusterFails(t *testing.T) {
 		c.pass(sizesMaxAge)
 		c.shows(2, billing, "size_bytes:400", "the broker of node 3 reports no sizes")
 
-		c.Members[3].Broker.Set(monitor.BrokerReport{Since: time.Now()})
+		c.Members[3].Broker.Set(announce.BrokerReport{Since: time.Now()})
 		c.pass(3 * time.Second)
 		c.shows(3, billing, "leaders:[1,2],replica_count:3,complete_count:2,under_replicated_partitions:3", "it is down")
 

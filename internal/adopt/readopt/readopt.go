@@ -23,8 +23,8 @@ import (
 	"lockstep/fsm/sharestate"
 	"lockstep/internal/adopt"
 	"lockstep/internal/broker"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/logrescue"
-	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/foreigntopics"
 	"lockstep/internal/replica/rebuild"
@@ -68,7 +68,7 @@ type Readopter struct {
 	// AbortIn aborts the cluster's open transactions in a topic, and counts them.
 	AbortIn func(ctx context.Context, topic uint64) (int, error)
 	// Save saves what the Raft logs have of lost offsets.
-	Save func(ctx context.Context, losses []monitor.LastReplica) (logrescue.Report, error)
+	Save func(ctx context.Context, losses []announce.LastReplica) (logrescue.Report, error)
 	Log  hclog.Logger
 
 	running sync.Mutex // a second request would abort the transactions of the topic that the first has adopted
@@ -260,10 +260,10 @@ func (j *job) saveLosses(ctx context.Context) (err error) {
 	if j.request.Discard || len(j.result.Losses) == 0 {
 		return nil
 	}
-	var losses []monitor.LastReplica
+	var losses []announce.LastReplica
 	for _, l := range j.result.Losses {
 		lost := fsm.Loss{TP: fsm.TP{Topic: j.old.ID, Partition: l.Partition}, Node: j.Self, From: l.From, To: l.To}
-		losses = append(losses, monitor.LastReplica{Topic: j.old.Name, Loss: lost})
+		losses = append(losses, announce.LastReplica{Topic: j.old.Name, Loss: lost})
 	}
 	j.result.Saved, err = j.Save(ctx, losses)
 	return err

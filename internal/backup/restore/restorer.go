@@ -14,7 +14,7 @@ import (
 	"lockstep/internal/adopt"
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/broker"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/replica/foreigntopics"
 	"lockstep/internal/replica/throttle"
 	"lockstep/internal/security/aclsync"
@@ -298,13 +298,13 @@ func (r *Restorer) SecondsLeft(asSegments bool) (seconds float64) {
 }
 
 // Report returns the restore status that the node announces to its peers, or nil if no restore is unfinished.
-func (r *Restorer) Report() *monitor.RestoreReport {
+func (r *Restorer) Report() *announce.RestoreReport {
 	plan := r.plan.Load()
 	if plan == nil {
 		return nil
 	}
 	p := r.Progress()
-	report := &monitor.RestoreReport{Topics: len(plan.Topics), PointMs: plan.Time.UnixMilli(), Bytes: p.Bytes, Total: p.Total, Problem: p.Problem}
+	report := &announce.RestoreReport{Topics: len(plan.Topics), PointMs: plan.Time.UnixMilli(), Bytes: p.Bytes, Total: p.Total, Problem: p.Problem}
 	if plan.Request.Topic != "" {
 		report.Topic = plan.Topics[0].Name
 	}

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"lockstep/fsm"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/fitness"
-	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/sys/quorum"
 )
 
@@ -31,8 +31,8 @@ func (c *Controller) reviewAuthorizer(ctx context.Context) {
 	c.log.Info("recorded whether brokers need an authorizer", "authorizer", cmp.Or(string(to), "none"))
 }
 
-func (c *Controller) nextAuthorizer(now fsm.Authorizer, known map[int32]*monitor.Announcement) fsm.Authorizer {
-	brokers := monitor.CompareAuthorizers(c.node, known)
+func (c *Controller) nextAuthorizer(now fsm.Authorizer, known map[int32]*announce.Announcement) fsm.Authorizer {
+	brokers := announce.CompareAuthorizers(c.node, known)
 	with, without := len(brokers.With), len(brokers.Without)
 	all := with + without + len(brokers.Unknown)
 
@@ -49,9 +49,9 @@ func (c *Controller) nextAuthorizer(now fsm.Authorizer, known map[int32]*monitor
 }
 
 // canLeadAll reports whether each Raft group has a voter among ids that could serve all of its partitions now.
-func (c *Controller) canLeadAll(ids []int32, known map[int32]*monitor.Announcement) bool {
+func (c *Controller) canLeadAll(ids []int32, known map[int32]*announce.Announcement) bool {
 	for _, g := range c.node.Groups() {
-		leader, report := monitor.AnnouncedLeader(g.ID, known)
+		leader, report := announce.AnnouncedLeader(g.ID, known)
 		canLead := func(id int32) bool {
 			r := known[id].Replica(g.ID)
 			fit := known[id].Fitness().Is(fitness.Serves) && report.Servers[id] && r.Offline == 0

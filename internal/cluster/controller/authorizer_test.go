@@ -8,14 +8,15 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/testkit/clustertest"
 )
 
 // setAuthorizers gives the brokers of these nodes an authorizer, and the others none. Then it lets the cluster react.
 func setAuthorizers(r *clustertest.Rig, with ...int32) {
 	for id, m := range r.Members {
-		m.Broker.Set(monitor.BrokerReport{Up: true, Since: time.Now(), Authorizer: new(slices.Contains(with, id))})
+		m.Broker.Set(announce.BrokerReport{Up: true, Since: time.Now(), Authorizer: new(slices.Contains(with, id))})
 	}
 	<-time.After(5 * time.Second)
 }
@@ -36,7 +37,7 @@ func TestNodeWithoutAuthorizerLeadsNothing(t *testing.T) {
 		m := r.Members[1]
 		r.Create(m, "t", 3)
 		setAuthorizers(r, 1, 2, 3)
-		leadsAgain := func(s *monitor.Published) bool { return clustertest.Leads(s, "t", 2) == 3 }
+		leadsAgain := func(s *clientview.Published) bool { return clustertest.Leads(s, "t", 2) == 3 }
 		r.Sees(m, "node 3 as a leader", leadsAgain)
 
 		setAuthorizers(r, 1, 2)

@@ -12,9 +12,10 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/fitness"
-	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/sys/watch"
 )
 
@@ -106,7 +107,7 @@ func (b *balancer) runTransfer(ctx context.Context, g *raftnode.Group, t transfe
 func (b *balancer) noteHealthy(since map[int32]time.Time) {
 	announced := b.view.Announcements()
 	for _, id := range b.node.Peers() {
-		if !monitor.Serves(announced[id]) {
+		if !announce.Serves(announced[id]) {
 			delete(since, id)
 		} else if _, ok := since[id]; !ok {
 			since[id] = time.Now()
@@ -145,8 +146,8 @@ func (b *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, hea
 		return unplanned(to, whySlow(self, s.own, mine))
 	}
 	if own.Up && s.own.Incomplete > 0 {
-		if quarantined := mine.Groups[g.ID].Quarantined; len(quarantined) > 0 {
-			return unplanned(s.best(fitness.MoreCompleteReplicas), self+" quarantines "+quarantined[0])
+		if rep := &mine.Groups[g.ID]; rep.Table.Any(replicastate.Quarantined) {
+			return unplanned(s.best(fitness.MoreCompleteReplicas), self+" quarantines "+firstQuarantine(rep))
 		}
 		return planned(s.best(fitness.MoreCompleteReplicas), fmt.Sprintf("%s has no healthy replica of %d partitions of the Raft group", self, s.own.Incomplete))
 	}
@@ -168,6 +169,13 @@ func (b *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, hea
 	return planned(preferred, "node "+itoa(preferred)+" is the preferred leader and is healthy")
 }
 
+func firstQuarantine(rep *announce.GroupReport) string {
+	if named := rep.Quarantines(); len(named) > 0 {
+		return named[0]
+	}
+	return "a partition"
+}
+
 // byOperator is the reason for the transfers of lockstep transfer.
 const byOperator = "an operator asked for it"
 
@@ -185,7 +193,7 @@ func (b *balancer) rebalanceDelay(g *raftnode.Group, l *raftnode.Leadership) tim
 }
 
 // whyWithoutClients explains why a node cannot serve clients although its broker is up. It returns "" if the node can.
-func whyWithoutClients(self string, mine *monitor.Announcement) string {
+func whyWithoutClients(self string, mine *announce.Announcement) string {
 	switch {
 	case mine == nil:
 	case mine.Broker.MissingAuthorizer:
@@ -197,7 +205,7 @@ func whyWithoutClients(self string, mine *monitor.Announcement) string {
 }
 
 // whySlow describes which part of the leader delays producers: its broker, its disk, or replication to a majority.
-func whySlow(self string, l fitness.Leader, mine *monitor.Announcement) string {
+func whySlow(self string, l fitness.Leader, mine *announce.Announcement) string {
 	switch {
 	case l.BrokerIsSlow() && l.Lag >= l.Commit:
 		return fmt.Sprintf("the broker of %s is slow: it lags by %.1f s", self, l.Lag.Seconds())

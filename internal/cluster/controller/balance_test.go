@@ -1,17 +1,18 @@
 package controller_test
 
 import (
-	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/cluster/announce"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/cluster/fitness"
-	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -24,9 +25,9 @@ func TestLeadershipFollowsTheBroker(t *testing.T) {
 		r.Create(r.Members[1], "t", 3)
 		sick := r.Members[2] // preferred leader of group 1
 		away := time.Now()
-		sick.Broker.Set(monitor.BrokerReport{Up: false, Since: away, Error: "connection refused"})
+		sick.Broker.Set(announce.BrokerReport{Up: false, Since: away, Error: "connection refused"})
 		for _, m := range r.Members {
-			r.Sees(m, "another leader of group 1", func(s *monitor.Published) bool {
+			r.Sees(m, "another leader of group 1", func(s *clientview.Published) bool {
 				return s.Leaders[1] > 0 && s.Leaders[1] != 2 && s.Leaders[0] == 1 && s.Leaders[2] == 3
 			})
 			r.Reports(m, "the broker that is away", func(s status.Cluster) bool { return s.Nodes[1].Broker.State == "down" && !s.Healthy })
@@ -35,9 +36,9 @@ func TestLeadershipFollowsTheBroker(t *testing.T) {
 			t.Errorf("handed over after %s: a broker may be away for unreachable_after", took)
 		}
 		back := time.Now()
-		sick.Broker.Set(monitor.BrokerReport{Up: true, Since: back})
+		sick.Broker.Set(announce.BrokerReport{Up: true, Since: back})
 		for _, m := range r.Members {
-			r.Sees(m, "group 1 at home", func(s *monitor.Published) bool { return s.Leaders[1] == 2 })
+			r.Sees(m, "group 1 at home", func(s *clientview.Published) bool { return s.Leaders[1] == 2 })
 		}
 		if took := time.Since(back); took < time.Second {
 			t.Errorf("home again after %s: the delay is a second", took)
@@ -71,7 +72,7 @@ func TestNoTransferWithoutAHealthyNode(t *testing.T) {
 		r.Create(r.Members[1], "t", 3)
 		long := time.Now().Add(-time.Hour)
 		for _, m := range r.Members {
-			m.Broker.Set(monitor.BrokerReport{Up: false, Since: long})
+			m.Broker.Set(announce.BrokerReport{Up: false, Since: long})
 		}
 		for _, m := range r.Members {
 			r.Reports(m, "three dead brokers", func(s status.Cluster) bool {
@@ -98,20 +99,20 @@ func TestNoTransferWithoutAHealthyNode(t *testing.T) {
 }
 
 // announcements are the test's own, in place of a monitor.Monitor.
-type announcements map[int32]*monitor.Announcement
+type announcements map[int32]*announce.Announcement
 
-func (a announcements) Announcements() map[int32]*monitor.Announcement { return a }
-func (a announcements) LastKnown(id int32) *monitor.Announcement       { return a[id] }
-func (a announcements) Known() map[int32]*monitor.Announcement         { return a }
-func (announcements) Published() (*monitor.Published, <-chan struct{}) {
-	return new(monitor.Published), nil
+func (a announcements) Announcements() map[int32]*announce.Announcement { return a }
+func (a announcements) LastKnown(id int32) *announce.Announcement       { return a[id] }
+func (a announcements) Known() map[int32]*announce.Announcement         { return a }
+func (announcements) Published() (*clientview.Published, <-chan struct{}) {
+	return new(clientview.Published), nil
 }
 
 func (a announcements) Announce()                             {}
 func (a announcements) AnnounceStop()                         {}
 func (a announcements) GroupOf(uint64, int32) *raftnode.Group { return nil }
 func (a announcements) Away(*raftnode.Group) bool             { return false }
-func (a announcements) LastReplicas() []monitor.LastReplica   { return nil }
+func (a announcements) LastReplicas() []announce.LastReplica  { return nil }
 
 // A leader hands over to the node that the announcements show as the better one, and to no other.
 func TestTransferTarget(t *testing.T) {
@@ -125,51 +126,54 @@ func TestTransferTarget(t *testing.T) {
 		c.Close()
 		said := make(announcements)
 		c.BalanceBy(said)
-		say := func(id int32, edit func(*monitor.Announcement, *monitor.GroupReport)) {
-			a := &monitor.Announcement{Node: id, Broker: monitor.BrokerReport{Up: true}}
+		say := func(id int32, edit func(*announce.Announcement, *announce.GroupReport)) {
+			a := &announce.Announcement{Node: id, Broker: announce.BrokerReport{Up: true}}
 			for i := range uint32(clustertest.Groups) {
-				a.Groups = append(a.Groups, monitor.GroupReport{Group: i, Role: "follower", BrokerIndex: g.Log().Applied().Get()})
+				a.Groups = append(a.Groups, announce.GroupReport{Group: i, Role: "follower", BrokerIndex: g.Log().Applied().Get(),
+					Table: tableWith(replicastate.Ready, 0)})
 			}
 			if edit != nil {
 				edit(a, &a.Groups[0])
 			}
 			said[id] = a
 		}
-		missing := func(n int) func(*monitor.Announcement, *monitor.GroupReport) {
-			return func(_ *monitor.Announcement, rep *monitor.GroupReport) {
+		missing := func(n int) func(*announce.Announcement, *announce.GroupReport) {
+			return func(_ *announce.Announcement, rep *announce.GroupReport) {
 				for i := range n {
-					rep.Incomplete++
-					rep.Quarantined = append(rep.Quarantined, fmt.Sprintf("t/%d: other bytes", i))
+					rep.Table = tableWith(replicastate.Quarantined, i+1)
+					rep.Reasons = append(rep.Reasons, apply.PartitionStatus{Topic: "t", Partition: int32(i), State: replicastate.Quarantined, Reason: "other bytes"})
 				}
 			}
 		}
 		quarantines := missing(1)
-		copies := func(_ *monitor.Announcement, rep *monitor.GroupReport) { rep.Incomplete++ }
-		attaches := func(_ *monitor.Announcement, rep *monitor.GroupReport) {
-			rep.Offline = []apply.PartitionStatus{{Topic: "t", State: string(apply.StateConnecting)}}
+		copies := func(_ *announce.Announcement, rep *announce.GroupReport) {
+			rep.Table = tableWith(replicastate.Copying, 1)
 		}
-		lags := func(_ *monitor.Announcement, rep *monitor.GroupReport) { rep.BrokerIndex = 0 }
+		attaches := func(_ *announce.Announcement, rep *announce.GroupReport) {
+			rep.Table = tableWith(replicastate.Connecting, 1)
+		}
+		lags := func(_ *announce.Announcement, rep *announce.GroupReport) { rep.BrokerIndex = 0 }
 		long := time.Now().Add(-time.Hour)
 		l := &raftnode.Leadership{Term: 1, Since: long}
 		well := map[int32]time.Time{1: long, 2: long, 3: long}
-		down := monitor.BrokerReport{Up: false, Since: long}
-		up := monitor.BrokerReport{Up: true, Since: long}
+		down := announce.BrokerReport{Up: false, Since: long}
+		up := announce.BrokerReport{Up: true, Since: long}
 
 		for _, tc := range []struct {
 			name     string
-			own      monitor.BrokerReport
-			self     func(*monitor.Announcement, *monitor.GroupReport)
-			two      func(*monitor.Announcement, *monitor.GroupReport)
-			three    func(*monitor.Announcement, *monitor.GroupReport)
+			own      announce.BrokerReport
+			self     func(*announce.Announcement, *announce.GroupReport)
+			two      func(*announce.Announcement, *announce.GroupReport)
+			three    func(*announce.Announcement, *announce.GroupReport)
 			want     int32
 			wellOnly map[int32]time.Time
 		}{
 			{"all is well at home", up, nil, nil, nil, 0, well},
-			{"own broker just gone", monitor.BrokerReport{Up: false, Since: time.Now().Add(time.Minute)}, nil, nil, nil, 0, well},
+			{"own broker just gone", announce.BrokerReport{Up: false, Since: time.Now().Add(time.Minute)}, nil, nil, nil, 0, well},
 			{"own broker gone", down, nil, lags, nil, 3, well},
 			{"own broker gone, 3 quarantines", down, nil, lags, quarantines, 2, well},
-			{"own broker gone, others stop", down, nil, func(a *monitor.Announcement, _ *monitor.GroupReport) { a.Stopping = true },
-				func(a *monitor.Announcement, _ *monitor.GroupReport) { a.Problem = "wiped" }, 0, well},
+			{"own broker gone, others stop", down, nil, func(a *announce.Announcement, _ *announce.GroupReport) { a.Stopping = true },
+				func(a *announce.Announcement, _ *announce.GroupReport) { a.Problem = "wiped" }, 0, well},
 			{"quarantine here", up, quarantines, nil, quarantines, 2, well},
 			{"quarantine everywhere", up, quarantines, quarantines, quarantines, 0, well},
 			{"quarantine here, others lag", up, quarantines, lags, lags, 0, well},
@@ -178,8 +182,8 @@ func TestTransferTarget(t *testing.T) {
 			{"one here, two there", up, quarantines, missing(2), missing(2), 0, well},
 			{"copying here", up, copies, nil, quarantines, 2, well},
 			{"attaching here", up, attaches, nil, nil, 0, well},
-			{"others are not in the group", down, nil, func(_ *monitor.Announcement, rep *monitor.GroupReport) { rep.Role = "none" },
-				func(_ *monitor.Announcement, rep *monitor.GroupReport) { rep.Role = "candidate" }, 0, well},
+			{"others are not in the group", down, nil, func(_ *announce.Announcement, rep *announce.GroupReport) { rep.Role = "none" },
+				func(_ *announce.Announcement, rep *announce.GroupReport) { rep.Role = "candidate" }, 0, well},
 		} {
 			// Otherwise a broker without any entry would count as caught up.
 			for g.Log().Applied().Get() <= fitness.FarBehind {
@@ -225,7 +229,7 @@ func TestTransferTarget(t *testing.T) {
 				t.Errorf("%s: to node %d, want %d", tc.name, to, tc.want)
 			}
 		}
-		say(2, func(a *monitor.Announcement, _ *monitor.GroupReport) { quarantines(a, &a.Groups[1]) })
+		say(2, func(a *announce.Announcement, _ *announce.GroupReport) { quarantines(a, &a.Groups[1]) })
 		if to, _ := c.TransferTarget(g, &raftnode.Leadership{Term: 1, Since: long}, well); to != 0 {
 			t.Errorf("home lacks a partition, and is given the group")
 		}
@@ -246,7 +250,7 @@ func TestHandOver(t *testing.T) {
 			}
 		}
 		for _, o := range []*clustertest.Member{r.Members[1], r.Members[2]} {
-			r.Sees(o, "leaders elsewhere", func(s *monitor.Published) bool {
+			r.Sees(o, "leaders elsewhere", func(s *clientview.Published) bool {
 				return s.Leaders[2] > 0 && s.Leaders[2] != 3 && !s.View.Nodes[2].Alive
 			})
 		}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/testkit/clustertest"
 )
@@ -33,7 +33,7 @@ func TestMajorityConfirmsADeletionAtOnce(t *testing.T) {
 		}},
 		"a node that does not respond": {newRig: clustertest.NewLinked, cutOff: true, start: func(r *clustertest.Rig) {
 			r.Start(1, 2, 3)
-			r.Sees(r.Members[1], "the usual leaders", func(p *monitor.Published) bool { return slices.Equal(p.Leaders, []int32{1, 2, 3}) })
+			r.Sees(r.Members[1], "the usual leaders", func(p *clientview.Published) bool { return slices.Equal(p.Leaders, []int32{1, 2, 3}) })
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -46,7 +46,7 @@ func TestMajorityConfirmsADeletionAtOnce(t *testing.T) {
 				leader := r.LeaderOf(fsm.CatalogGroup)
 				if test.cutOff {
 					r.Cut(3, 1, 2)
-					r.Sees(leader, "a successor of node 3", func(p *monitor.Published) bool { return p.Leaders[2] == 1 || p.Leaders[2] == 2 })
+					r.Sees(leader, "a successor of node 3", func(p *clientview.Published) bool { return p.Leaders[2] == 1 || p.Leaders[2] == 2 })
 				}
 
 				began := time.Now()

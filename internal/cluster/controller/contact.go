@@ -4,8 +4,8 @@ import (
 	"maps"
 	"time"
 
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/fitness"
-	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/raft/raftnode"
 )
 
@@ -20,11 +20,11 @@ type contacts struct {
 	worseAt     map[int32]time.Time // when a live node last reached fewer peers than this one
 }
 
-func (c *contacts) note(self int32, known map[int32]*monitor.Announcement, now time.Time) {
+func (c *contacts) note(self int32, known map[int32]*announce.Announcement, now time.Time) {
 	if c.count == nil {
 		c.betterSince, c.worseAt = make(map[int32]time.Time), make(map[int32]time.Time)
 	}
-	c.count = monitor.Contacts(known)
+	c.count = announce.Contacts(known)
 	maps.DeleteFunc(c.betterSince, func(id int32, _ time.Time) bool { return c.count[id] <= c.count[self] })
 	for id := range known {
 		if _, noted := c.betterSince[id]; !noted && c.count[id] > c.count[self] {

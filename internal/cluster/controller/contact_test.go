@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/clustertest"
 )
@@ -22,7 +22,7 @@ func TestLeadersGoWhereAllReachThem(t *testing.T) {
 		// One way is enough.
 		r.CutFrom(1, 2)
 		cut := time.Now()
-		atThird := func(s *monitor.Published) bool {
+		atThird := func(s *clientview.Published) bool {
 			return slices.Equal(s.Leaders, []int32{3, 3, 3}) && s.View.CatalogReady
 		}
 		for _, m := range r.Members {
@@ -39,6 +39,6 @@ func TestLeadersGoWhereAllReachThem(t *testing.T) {
 			}
 		}
 		r.Heal()
-		r.Sees(third, "the preferred leaders", func(s *monitor.Published) bool { return slices.Equal(s.Leaders, []int32{1, 2, 3}) })
+		r.Sees(third, "the preferred leaders", func(s *clientview.Published) bool { return slices.Equal(s.Leaders, []int32{1, 2, 3}) })
 	})
 }

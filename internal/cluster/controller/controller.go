@@ -10,7 +10,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/rebuild"
@@ -38,7 +39,7 @@ type Config struct {
 	BrokerTopics func(context.Context) (int, error)
 
 	// Broker reports on the local broker. It must be safe for concurrent use.
-	Broker           func() monitor.BrokerReport
+	Broker           func() announce.BrokerReport
 	UnreachableAfter time.Duration // a leader whose broker is down for longer transfers leadership
 	RebalanceDelay   time.Duration // how long a preferred leader must be healthy to get its group back
 
@@ -52,15 +53,15 @@ type Config struct {
 
 // View is what this node knows about the others from their announcements; see monitor.Monitor.
 type View interface {
-	Announcements() map[int32]*monitor.Announcement
-	Known() map[int32]*monitor.Announcement
-	LastKnown(id int32) *monitor.Announcement
-	Published() (*monitor.Published, <-chan struct{})
+	Announcements() map[int32]*announce.Announcement
+	Known() map[int32]*announce.Announcement
+	LastKnown(id int32) *announce.Announcement
+	Published() (*clientview.Published, <-chan struct{})
 	Announce()
 	AnnounceStop()
 	GroupOf(topic uint64, partition int32) *raftnode.Group
 	Away(g *raftnode.Group) bool
-	LastReplicas() []monitor.LastReplica
+	LastReplicas() []announce.LastReplica
 }
 
 // Proposer commits commands, and waits until this node's catalog is up to date.

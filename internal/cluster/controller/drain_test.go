@@ -8,7 +8,8 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/clustertest"
@@ -27,7 +28,7 @@ func drainedNode2(t *testing.T) *clustertest.Rig {
 	return r
 }
 
-func withoutNode2(s *monitor.Published) bool {
+func withoutNode2(s *clientview.Published) bool {
 	return s.Leaders[0] == 1 && s.Leaders[1] > 0 && s.Leaders[1] != 2 && s.Leaders[2] == 3
 }
 
@@ -54,7 +55,7 @@ func TestDrainedNodeLeadsNothingAcrossARestart(t *testing.T) {
 		if _, err := m.Cluster.Drain(r.Ctx(), 2, false); err != nil {
 			t.Fatal(err)
 		}
-		r.Sees(m, "the preferred leaders", func(s *monitor.Published) bool { return slices.Equal(s.Leaders, []int32{1, 2, 3}) })
+		r.Sees(m, "the preferred leaders", func(s *clientview.Published) bool { return slices.Equal(s.Leaders, []int32{1, 2, 3}) })
 	})
 }
 
@@ -65,13 +66,13 @@ func TestDrainedNodeLeadsWhileNoOtherCan(t *testing.T) {
 		r := drainedNode2(t)
 		m := r.Members[2]
 		for _, id := range []int32{1, 3} {
-			r.Members[id].Broker.Set(monitor.BrokerReport{Since: time.Now(), Error: "connection refused"})
+			r.Members[id].Broker.Set(announce.BrokerReport{Since: time.Now(), Error: "connection refused"})
 		}
-		r.Sees(m, "that it leads all", func(s *monitor.Published) bool { return slices.Equal(s.Leaders, []int32{2, 2, 2}) })
+		r.Sees(m, "that it leads all", func(s *clientview.Published) bool { return slices.Equal(s.Leaders, []int32{2, 2, 2}) })
 		if warnings, err := m.Cluster.Drain(r.Ctx(), 2, true); err != nil || len(warnings) != 2 || !strings.Contains(warnings[0], "node 1 has no broker") {
 			t.Errorf("%q, %v", warnings, err)
 		}
-		r.Members[3].Broker.Set(monitor.BrokerReport{Up: true, Since: time.Now()})
-		r.Sees(m, "that node 3 leads all", func(s *monitor.Published) bool { return slices.Equal(s.Leaders, []int32{3, 3, 3}) })
+		r.Members[3].Broker.Set(announce.BrokerReport{Up: true, Since: time.Now()})
+		r.Sees(m, "that node 3 leads all", func(s *clientview.Published) bool { return slices.Equal(s.Leaders, []int32{3, 3, 3}) })
 	})
 }

@@ -11,9 +11,8 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/raft/raftnode"
-	"lockstep/internal/replica/apply"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/sys/words"
 )
@@ -181,13 +180,11 @@ func (c *Controller) VerifyOwnReplicas(ctx context.Context, logEnd LogEnd) error
 	fit := func() error {
 		own := c.view.Announcements()[c.cfg.Self]
 		for i := 0; own != nil && i < len(own.Groups); i++ {
-			for _, p := range own.Groups[i].Offline {
-				if apply.State(p.State) != apply.StateOpening { // a newly created topic is briefly offline
-					return errors.New(strings.TrimSuffix(partitionIs(p.Topic, p.Partition, p.State, c.cfg.Self)+": "+p.Reason, ": "))
-				}
+			if err := checkOnline(c.cfg.Self, &own.Groups[i]); err != nil {
+				return err
 			}
 		}
-		if why := monitor.UnhealthyReason(own); why != "" {
+		if why := announce.UnhealthyReason(own); why != "" {
 			return fmt.Errorf("node %d %s", c.cfg.Self, why)
 		}
 		return nil

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 )
 
 // With a witness, the Raft logs retain entries until every broker has them, and producers block when a log is
@@ -47,7 +47,7 @@ func (c *Controller) Excuse(ctx context.Context, id int32) (warnings []string, e
 	if err := c.proposeRequest(ctx, fsm.KindExcuseNode, fsm.ExcuseNode{ID: id}); err != nil {
 		return nil, err
 	}
-	if monitor.UnhealthyReason(known[id]) == "" {
+	if announce.UnhealthyReason(known[id]) == "" {
 		warnings = []string{fmt.Sprintf("node %d seems healthy: it stays excused only until its broker has caught up", id)}
 	}
 	return append(warnings, writtenOffWarnings(known)...), nil
@@ -55,7 +55,7 @@ func (c *Controller) Excuse(ctx context.Context, id int32) (warnings []string, e
 
 // checkExcuse rejects the request unless another broker receives every record. Checkpoints skip quarantined partitions, so
 // their records may exist only in the Raft logs. Written-off partitions (see loss.go) are exempt.
-func (c *Controller) checkExcuse(id int32, known map[int32]*monitor.Announcement) error {
+func (c *Controller) checkExcuse(id int32, known map[int32]*announce.Announcement) error {
 	_, nodes := c.node.CatalogNodes()
 	others := slices.DeleteFunc(slices.Sorted(maps.Keys(nodes)), func(other int32) bool {
 		n := nodes[other]
@@ -102,13 +102,13 @@ func (c *Controller) reviewExcuses(ctx context.Context, e *excuses) {
 }
 
 // noteApplied samples the leaders' applied indexes, at most once per catchUpWithin. It fails if a group has no leader.
-func (e *excuses) noteApplied(groups int, known map[int32]*monitor.Announcement) bool {
+func (e *excuses) noteApplied(groups int, known map[int32]*announce.Announcement) bool {
 	if time.Since(e.appliedAt) < catchUpWithin {
 		return true
 	}
 	applied := make([]uint64, groups)
 	for g := range applied {
-		_, leader := monitor.AnnouncedLeader(uint32(g), known)
+		_, leader := announce.AnnouncedLeader(uint32(g), known)
 		if leader == nil {
 			return false
 		}
@@ -120,7 +120,7 @@ func (e *excuses) noteApplied(groups int, known map[int32]*monitor.Announcement)
 
 // raiseToFloors raises each sampled applied index to the group's floor, the index up to which the Raft logs may have been trimmed
 // since the sample. A broker that is behind the floor cannot catch up from a log, however recent the sample is.
-func raiseToFloors(applied []uint64, known map[int32]*monitor.Announcement) []uint64 {
+func raiseToFloors(applied []uint64, known map[int32]*announce.Announcement) []uint64 {
 	raised := slices.Clone(applied)
 	for _, a := range known {
 		for g := range a.Groups {
@@ -135,8 +135,8 @@ func raiseToFloors(applied []uint64, known map[int32]*monitor.Announcement) []ui
 
 // excusedNodeCaughtUp reports whether an excused node's broker has reached the applied indexes, and has flushed the entries that its
 // Raft log no longer holds. An announcement from before the node was excused does not count.
-func excusedNodeCaughtUp(n *fsm.CatalogNode, a *monitor.Announcement, applied []uint64, withWitness bool) bool {
-	if !monitor.HasBroker(a) || a.Incarnation != n.Incarnation || a.Groups[fsm.CatalogGroup].AppliedIndex < n.ExcuseIndex {
+func excusedNodeCaughtUp(n *fsm.CatalogNode, a *announce.Announcement, applied []uint64, withWitness bool) bool {
+	if !announce.HasBroker(a) || a.Incarnation != n.Incarnation || a.Groups[fsm.CatalogGroup].AppliedIndex < n.ExcuseIndex {
 		return false
 	}
 	for g := range a.Groups {
@@ -169,21 +169,21 @@ func (c *Controller) excuseAtLimit(ctx context.Context, e *excuses) {
 
 // nodeBlockingProducers returns the node whose lagging broker keeps a leader's Raft log or its own spool full, 0 if there is
 // none. A broker counts only if it is behind another broker: if all brokers are equally slow, excusing one gains nothing.
-func nodeBlockingProducers(groups int, known map[int32]*monitor.Announcement) int32 {
+func nodeBlockingProducers(groups int, known map[int32]*announce.Announcement) int32 {
 	for g := range groups {
 		for _, id := range slices.Sorted(maps.Keys(known)) {
-			if len(monitor.HeldForSpool(uint32(g), id, known)) > 0 {
+			if len(announce.HeldForSpool(uint32(g), id, known)) > 0 {
 				return id
 			}
 		}
 
-		_, leader := monitor.AnnouncedLeader(uint32(g), known)
+		_, leader := announce.AnnouncedLeader(uint32(g), known)
 		if leader == nil || leader.Log.Floor == nil || !leader.Log.Floor.Full {
 			continue
 		}
 		f := leader.Log.Floor
 		for _, other := range f.Checkpoints {
-			if a := known[f.WaitsFor]; other > f.Index && (!monitor.HasBroker(a) || a.Groups[g].BrokerIndex < other) {
+			if a := known[f.WaitsFor]; other > f.Index && (!announce.HasBroker(a) || a.Groups[g].BrokerIndex < other) {
 				return f.WaitsFor
 			}
 		}

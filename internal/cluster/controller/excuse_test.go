@@ -8,9 +8,10 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -46,7 +47,7 @@ func (r *floorRig) excused() []int32 { return r.Members[1].Node.Excused() }
 func TestProducersWaitAtTheSmallestLimit(t *testing.T) {
 	for name, lose := range map[string]func(*floorRig){
 		"the node":   (*floorRig).stopSecond,
-		"its broker": func(r *floorRig) { r.Members[2].Broker.Set(monitor.BrokerReport{Since: time.Now()}) },
+		"its broker": func(r *floorRig) { r.Members[2].Broker.Set(announce.BrokerReport{Since: time.Now()}) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -58,7 +59,7 @@ func TestProducersWaitAtTheSmallestLimit(t *testing.T) {
 				r.Until("there is time left", func() bool { f := r.floor(1); return f.SecondsLeft > 0 && f.RetainedBytes >= floorLimit/4 })
 				offered := r.fill()
 				for _, id := range []int32{1, 3} {
-					r.floorIs(id, func(f *monitor.FloorReport) bool {
+					r.floorIs(id, func(f *announce.FloorReport) bool {
 						return f.WaitsFor == 2 && f.SecondsLeft == 0 && f.LimitBytes == floorLimit
 					})
 					if held := r.group(id).LogStatus().RetainedBytes; held > floorLimit*3/2 {
@@ -85,7 +86,7 @@ func TestExcuseEndsWhenTheBrokerHasEverything(t *testing.T) {
 		before := r.group(2).CheckpointIndex()
 		r.stopSecond()
 		r.Members[1].Applier.Edit(func() {
-			r.Members[1].Applier.Trouble[floorGroup] = []apply.PartitionStatus{{Topic: "t", State: string(apply.StateQuarantined)}}
+			r.Members[1].Applier.Trouble[floorGroup] = []apply.PartitionStatus{{Topic: "t", State: replicastate.Quarantined}}
 		})
 		r.Settle()
 		if _, err := r.Members[1].Cluster.Excuse(r.Ctx(), 2); err == nil || !strings.Contains(err.Error(), "no broker would have all records") {
@@ -107,7 +108,7 @@ func TestExcuseEndsWhenTheBrokerHasEverything(t *testing.T) {
 		r.has(2)
 		r.Until("node 2 announces it", func() bool { return r.floor(2).Checkpoint > before })
 		catalog := r.LeaderOf(fsm.CatalogGroup)
-		var seen *monitor.Announcement
+		var seen *announce.Announcement
 		for range 5 {
 			r.Until("time for the catalog's leader", func() bool {
 				a := catalog.Cluster.Announcements()[catalog.ID]

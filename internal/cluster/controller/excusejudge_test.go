@@ -5,24 +5,27 @@ import (
 	"testing"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
-	"lockstep/internal/replica/apply"
+	"lockstep/internal/cluster/announce"
+	"lockstep/internal/replica/replicastate"
 )
 
 func TestHasEverything(t *testing.T) {
 	n := &fsm.CatalogNode{Incarnation: "b", Excused: true, ExcuseIndex: 90}
-	for name, spoil := range map[string]func(*monitor.Announcement, *monitor.GroupReport){
-		"":                    func(*monitor.Announcement, *monitor.GroupReport) {},
-		"its broker is down":  func(a *monitor.Announcement, _ *monitor.GroupReport) { a.Broker.Up = false },
-		"another incarnation": func(a *monitor.Announcement, _ *monitor.GroupReport) { a.Incarnation = "c" },
-		"before the excuse":   func(_ *monitor.Announcement, g *monitor.GroupReport) { g.AppliedIndex = 89 },
-		"it lags":             func(_ *monitor.Announcement, g *monitor.GroupReport) { g.BrokerIndex = 79 },
-		"it is not on disk":   func(_ *monitor.Announcement, g *monitor.GroupReport) { g.DurableIndex = 0 },
-		"it has no floor yet": func(_ *monitor.Announcement, g *monitor.GroupReport) { g.DurableIndex, g.Log.Floor = 0, nil },
-		"it attaches":         func(_ *monitor.Announcement, g *monitor.GroupReport) { g.Offline = []apply.PartitionStatus{{}} },
+	for name, spoil := range map[string]func(*announce.Announcement, *announce.GroupReport){
+		"":                    func(*announce.Announcement, *announce.GroupReport) {},
+		"its broker is down":  func(a *announce.Announcement, _ *announce.GroupReport) { a.Broker.Up = false },
+		"another incarnation": func(a *announce.Announcement, _ *announce.GroupReport) { a.Incarnation = "c" },
+		"before the excuse":   func(_ *announce.Announcement, g *announce.GroupReport) { g.AppliedIndex = 89 },
+		"it lags":             func(_ *announce.Announcement, g *announce.GroupReport) { g.BrokerIndex = 79 },
+		"it is not on disk":   func(_ *announce.Announcement, g *announce.GroupReport) { g.DurableIndex = 0 },
+		"it has no floor yet": func(_ *announce.Announcement, g *announce.GroupReport) { g.DurableIndex, g.Log.Floor = 0, nil },
+		"it attaches": func(_ *announce.Announcement, g *announce.GroupReport) {
+			g.Table.Listed = map[replicastate.State]replicastate.Set{replicastate.Connecting: {1: {0}}}
+		},
 	} {
-		a := &monitor.Announcement{Incarnation: "b", Broker: monitor.BrokerReport{Up: true},
-			Groups: []monitor.GroupReport{{AppliedIndex: 100, BrokerIndex: 100, DurableIndex: 70, Log: monitor.GroupLogReport{Floor: &monitor.FloorReport{Checkpoint: 70}}}}}
+		a := &announce.Announcement{Incarnation: "b", Broker: announce.BrokerReport{Up: true},
+			Groups: []announce.GroupReport{{AppliedIndex: 100, BrokerIndex: 100, DurableIndex: 70, Table: replicastate.Table{Others: replicastate.Ready},
+				Log: announce.GroupLogReport{Floor: &announce.FloorReport{Checkpoint: 70}}}}}
 		spoil(a, &a.Groups[0])
 		if got := excusedNodeCaughtUp(n, a, []uint64{80}, true); got != (name == "") {
 			t.Errorf("%q: the excuse ends: %t", name, got)
@@ -31,12 +34,12 @@ func TestHasEverything(t *testing.T) {
 }
 
 func TestExcusedBrokerMustReachWhatTheLogsMayHaveTrimmed(t *testing.T) {
-	report := func(applied, floor uint64) monitor.GroupReport {
-		return monitor.GroupReport{AppliedIndex: applied, Log: monitor.GroupLogReport{Floor: &monitor.FloorReport{Index: floor}}}
+	report := func(applied, floor uint64) announce.GroupReport {
+		return announce.GroupReport{AppliedIndex: applied, Log: announce.GroupLogReport{Floor: &announce.FloorReport{Index: floor}}}
 	}
-	known := map[int32]*monitor.Announcement{
-		1: {Groups: []monitor.GroupReport{report(14, 9), report(42, 40), report(7, 8)}},
-		2: {Groups: []monitor.GroupReport{report(14, 0), report(8, 8), {}}},
+	known := map[int32]*announce.Announcement{
+		1: {Groups: []announce.GroupReport{report(14, 9), report(42, 40), report(7, 8)}},
+		2: {Groups: []announce.GroupReport{report(14, 0), report(8, 8), {}}},
 	}
 	if got, want := raiseToFloors([]uint64{12, 8, 0}, known), []uint64{12, 40, 7}; !slices.Equal(got, want) {
 		t.Errorf("the broker must reach %v, want %v", got, want)
@@ -55,10 +58,10 @@ func TestWhoHoldsProducers(t *testing.T) {
 		"it only has to flush":   {true, true, 100, 90, 0},
 		"the other is no faster": {true, false, 60, 50, 0},
 	} {
-		floor := &monitor.FloorReport{Full: c.full, Index: 50, WaitsFor: 2, Checkpoints: map[int32]uint64{1: c.other, 2: 50}}
-		known := map[int32]*monitor.Announcement{
-			1: {Broker: monitor.BrokerReport{Up: true}, Groups: []monitor.GroupReport{{Leading: true, Log: monitor.GroupLogReport{Floor: floor}}}},
-			2: {Broker: monitor.BrokerReport{Up: c.up}, Groups: []monitor.GroupReport{{BrokerIndex: c.broker}}},
+		floor := &announce.FloorReport{Full: c.full, Index: 50, WaitsFor: 2, Checkpoints: map[int32]uint64{1: c.other, 2: 50}}
+		known := map[int32]*announce.Announcement{
+			1: {Broker: announce.BrokerReport{Up: true}, Groups: []announce.GroupReport{{Leading: true, Log: announce.GroupLogReport{Floor: floor}}}},
+			2: {Broker: announce.BrokerReport{Up: c.up}, Groups: []announce.GroupReport{{BrokerIndex: c.broker}}},
 		}
 		if got := nodeBlockingProducers(1, known); got != c.want {
 			t.Errorf("%s: node %d would be excused", name, got)

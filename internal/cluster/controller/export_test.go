@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
 	"lockstep/transport"
@@ -39,7 +39,7 @@ func (c *Controller) NextChange(group uint32) (name string, check func() error) 
 	return next.name, next.check
 }
 
-func (c *Controller) CheckCatalogLast(id int32, announced map[int32]*monitor.Announcement) error {
+func (c *Controller) CheckCatalogLast(id int32, announced map[int32]*announce.Announcement) error {
 	return c.checkCatalogLast(c.node.Catalog(), id, announced)
 }
 
@@ -72,7 +72,7 @@ func (c *Controller) NotePeerRefusal(r apply.Refusal) { c.refusals.notePeerRefus
 
 func (c *Controller) PeerRefusals() []apply.Refusal { return c.refusals.peerRefusals(nil) }
 
-func HeardBySome(announced map[int32]*monitor.Announcement) map[int32]bool {
+func HeardBySome(announced map[int32]*announce.Announcement) map[int32]bool {
 	return reachableByAnyNode(announced)
 }
 

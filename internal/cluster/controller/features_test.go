@@ -10,7 +10,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/sys/finding"
@@ -62,7 +63,7 @@ func TestMixedBuildsKeepTheFeatureLevel(t *testing.T) {
 			for _, m := range r.Members {
 				_, nodes := m.Node.CatalogNodes()
 				announced := m.Cluster.Announcements()
-				if level, said := monitor.CommonFeatureLevel(m.Node, nodes, announced); level > fsm.MinServingLevel || !strings.Contains(said, why) {
+				if level, said := announce.CommonFeatureLevel(m.Node, nodes, announced); level > fsm.MinServingLevel || !strings.Contains(said, why) {
 					t.Errorf("node %d would raise the level to %d: %q, want %q", m.ID, level, said, why)
 				}
 			}
@@ -137,7 +138,7 @@ func TestOldClusterIsServedWithoutAMemberThatIsDown(t *testing.T) {
 			r.Submit(one.Node, fsm.CatalogGroup, fsm.KindCreateTopic, fsm.CreateTopic{Name: "old", Partitions: 1, Groups: clustertest.Groups})
 			r.Submit(one.Node, fsm.CatalogGroup, fsm.KindOpen, fsm.Open{Topic: 1, Name: "old", Total: 1, Partitions: []int32{0}})
 			r.Submit(one.Node, fsm.CatalogGroup, fsm.KindTopicOpened, fsm.TopicOpened{Topic: 1, Partitions: 1})
-			r.Sees(one, "the topic", func(s *monitor.Published) bool { return s.View.Topics.Named("old") != nil })
+			r.Sees(one, "the topic", func(s *clientview.Published) bool { return s.View.Topics.Named("old") != nil })
 			if _, err := one.Cluster.Submit(r.Ctx(), fsm.CatalogGroup, fsm.KindDeleteTopic, fsm.DeleteTopic{Topic: 1}); err == nil {
 				t.Errorf("level %d: a topic is deleted", level)
 			}
@@ -145,7 +146,7 @@ func TestOldClusterIsServedWithoutAMemberThatIsDown(t *testing.T) {
 				t.Errorf("level %d: clients see %+v", level, v)
 			}
 
-			r.Sees(one, "a leader and a coordinator", func(s *monitor.Published) bool {
+			r.Sees(one, "a leader and a coordinator", func(s *clientview.Published) bool {
 				return s.View.Starting == "" && s.View.Coordinator > 0 && s.View.Topics.Named("old").Partitions[0].Leader > 0
 			})
 			if got := one.Node.FeatureLevel(); got != fsm.MinServingLevel {
@@ -164,7 +165,7 @@ func TestFollowerRaisesTheLevelWithoutAMember(t *testing.T) {
 		r := clustertest.StoppedAtLevel(t, fsm.MinServingLevel-1, nil)
 		r.Start(1, 2)
 		follower := r.Members[3-r.LeaderOf(fsm.CatalogGroup).ID]
-		r.Sees(follower, "a current catalog", func(s *monitor.Published) bool { return s.AwaitsLevel })
+		r.Sees(follower, "a current catalog", func(s *clientview.Published) bool { return s.AwaitsLevel })
 		r.Until("both nodes are heard", func() bool { return len(follower.Cluster.Announcements()) == 2 })
 
 		follower.Cluster.RaiseFeatureLevelAsFollower(r.Ctx())

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/testkit/clustertest"
 )
@@ -48,15 +48,15 @@ func newFloorRig(t *testing.T, edit func(*clustertest.Config)) *floorRig {
 
 func (r *floorRig) group(id int32) *raftnode.Group { return r.Members[id].Node.Group(floorGroup) }
 
-func (r *floorRig) floor(id int32) *monitor.FloorReport {
+func (r *floorRig) floor(id int32) *announce.FloorReport {
 	if a := r.Members[id].Cluster.Announcements()[id]; a != nil && a.Groups[floorGroup].Log.Floor != nil {
 		return a.Groups[floorGroup].Log.Floor
 	}
-	return &monitor.FloorReport{}
+	return &announce.FloorReport{}
 }
 
 // floorIs waits until ok accepts the floor that a node announces.
-func (r *floorRig) floorIs(id int32, ok func(*monitor.FloorReport) bool) {
+func (r *floorRig) floorIs(id int32, ok func(*announce.FloorReport) bool) {
 	r.T.Helper()
 	if !r.Poll(func() bool { return ok(r.floor(id)) }) {
 		r.T.Fatalf("node %d has the floor %+v", id, r.floor(id))
@@ -175,7 +175,7 @@ func TestWitnessFillsTheNodeThatWasAway(t *testing.T) {
 				r.flush(1)
 				r.trim()
 				between(r)
-				r.floorIs(3, func(f *monitor.FloorReport) bool {
+				r.floorIs(3, func(f *announce.FloorReport) bool {
 					return f.Index == checkpoint && f.WaitsFor == 2 && f.RetainedBytes >= 512<<10
 				})
 				r.Stop(1)

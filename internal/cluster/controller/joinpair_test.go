@@ -13,6 +13,7 @@ import (
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/clustertest"
@@ -55,7 +56,7 @@ func (r growingRig) startCopying(id int32) {
 	m := r.Join(id, r.NewNode(id))
 	for g := range uint32(clustertest.Groups) {
 		m.Applier.Edit(func() {
-			m.Applier.Trouble[g] = []apply.PartitionStatus{{Topic: "t", State: string(apply.StateCopying)}}
+			m.Applier.Trouble[g] = []apply.PartitionStatus{{Topic: "t", State: replicastate.Copying}}
 		})
 	}
 	m.Cluster.Open()

@@ -5,12 +5,12 @@ import (
 	"maps"
 	"slices"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 )
 
 // keyConflict describes a compacted partition whose replicas disagree on the latest values of some keys, or returns "". Until the
 // conflict is resolved, any broker may hold the only correct replica.
-func keyConflict(announced map[int32]*monitor.Announcement) string {
+func keyConflict(announced map[int32]*announce.Announcement) string {
 	for _, id := range slices.Sorted(maps.Keys(announced)) {
 		if r := announced[id].Recovery; r != nil && len(r.Scrub.KeyConflicts) > 0 {
 			c := r.Scrub.KeyConflicts[0]
@@ -21,7 +21,7 @@ func keyConflict(announced map[int32]*monitor.Announcement) string {
 }
 
 // keyConflictWarnings are for an operator who removes or replaces a node.
-func keyConflictWarnings(announced map[int32]*monitor.Announcement) []string {
+func keyConflictWarnings(announced map[int32]*announce.Announcement) []string {
 	why := keyConflict(announced)
 	if why == "" {
 		return nil

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/testkit/clustertest"
 )
@@ -23,8 +23,8 @@ func TestConflictOfKeysKeepsANodesBroker(t *testing.T) {
 		r := clustertest.Running(t, func(cfg *clustertest.Config) {
 			cfg.Auto.ReapAfter = reapSoon
 			cfg.Logger = hclog.New(&hclog.LoggerOptions{Output: &said, Level: hclog.Warn})
-			cfg.Recovery = func() monitor.RecoveryReport {
-				return monitor.RecoveryReport{Scrub: repair.ScrubStatus{KeyConflicts: []repair.KeyConflict{{Topic: "accounts", Node: 3, MissingLocally: true}}}}
+			cfg.Recovery = func() announce.RecoveryReport {
+				return announce.RecoveryReport{Scrub: repair.ScrubStatus{KeyConflicts: []repair.KeyConflict{{Topic: "accounts", Node: 3, MissingLocally: true}}}}
 			}
 		})
 

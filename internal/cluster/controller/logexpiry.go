@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
@@ -68,7 +68,7 @@ func (l *links) durableOnAllBrokers(g *raftnode.Group) (index uint64, slowest in
 	announced := l.view.Announcements()
 	for _, id := range l.node.WithBroker(g.Voters()) {
 		a := announced[id]
-		if !monitor.HasBroker(a) || int(g.ID) >= len(a.Groups) || a.Groups[g.ID].Incomplete > 0 {
+		if !announce.HasBroker(a) || int(g.ID) >= len(a.Groups) || a.Groups[g.ID].Table.Damaged() > 0 {
 			return 0, id
 		}
 		if durable := a.Groups[g.ID].DurableIndex; slowest == 0 || durable < index {

@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"lockstep/fsm"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/fitness"
-	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/sys/advice"
 )
@@ -47,7 +47,7 @@ type NamedLoss struct {
 }
 
 // CheckLosses returns the named losses if AcceptLoss would accept each of them now. Safe for concurrent use.
-func (c *Controller) CheckLosses(ctx context.Context, named []NamedLoss) (planned []monitor.LastReplica, err error) {
+func (c *Controller) CheckLosses(ctx context.Context, named []NamedLoss) (planned []announce.LastReplica, err error) {
 	ctx, cancel := c.withTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
@@ -56,7 +56,7 @@ func (c *Controller) CheckLosses(ctx context.Context, named []NamedLoss) (planne
 
 	last := c.view.LastReplicas()
 	for _, n := range named {
-		is := func(r monitor.LastReplica) bool { return r.Topic == n.Topic && r.TP.Partition == n.Partition }
+		is := func(r announce.LastReplica) bool { return r.Topic == n.Topic && r.TP.Partition == n.Partition }
 		i := slices.IndexFunc(last, is)
 		if i < 0 {
 			return nil, fmt.Errorf("node %d does not have the last replica of %s/%d, or it is complete: run lockstep accept-loss without arguments", c.cfg.Self, n.Topic, n.Partition)
@@ -135,7 +135,7 @@ func (r *rebuilder) checkRebuildAllowed(ctx context.Context, d apply.Damage) err
 	if !has && err == nil {
 		return nil
 	}
-	if r.rebuilds.set(d.Topic, d.Name, monitor.StageRequest, errHasLostRecords.Error()+advice.Next+advice.Rebuild(d.Name)) {
+	if r.rebuilds.set(d.Topic, d.Name, announce.StageRequest, errHasLostRecords.Error()+advice.Next+advice.Rebuild(d.Name)) {
 		r.log.Warn("a topic with quarantined partitions is waiting for `lockstep rebuild`", "topic", d.Name, "quarantined", len(d.Partitions), "reason", errHasLostRecords)
 	}
 	return errors.Join(errHasLostRecords, err)
@@ -145,7 +145,7 @@ func (r *rebuilder) checkRebuildAllowed(ctx context.Context, d apply.Damage) err
 func (r *rebuilder) endLosses(ctx context.Context) {
 	var losses []fsm.Loss
 	r.node.Catalog().Read(func(g *fsm.Group) {
-		for _, t := range g.Catalog.Topics {
+		for t := range g.Catalog.PendingTopics() {
 			losses = append(losses, t.Losses...)
 		}
 	})
@@ -161,24 +161,24 @@ func (r *rebuilder) endLosses(ctx context.Context) {
 
 // onlyWrittenOff reports whether all of a node's incomplete partitions are written off: their loss was accepted, or they are
 // missing only unacknowledged records. Removing another node cannot make such partitions worse.
-func (c *Controller) onlyWrittenOff(id int32, a *monitor.Announcement) bool {
+func (c *Controller) onlyWrittenOff(id int32, a *announce.Announcement) bool {
 	if !a.OnlyWrittenOff() {
 		return false
 	}
 	// An excused node stays excused while it has written-off partitions. So check directly that its other
 	// partitions are online and not far behind.
-	return !slices.Contains(c.node.Excused(), id) || !slices.ContainsFunc(a.Groups, func(rep monitor.GroupReport) bool {
-		return len(rep.Offline) > rep.WrittenOff || rep.BrokerIndex+fitness.FarBehind < c.node.Group(rep.Group).Log().Applied().Get()
+	return !slices.Contains(c.node.Excused(), id) || !slices.ContainsFunc(a.Groups, func(rep announce.GroupReport) bool {
+		return rep.Table.Offline() > rep.Table.WrittenOff.Len() || rep.BrokerIndex+fitness.FarBehind < c.node.Group(rep.Group).Log().Applied().Get()
 	})
 }
 
 // withoutWrittenOff returns ids without the nodes whose only incomplete partitions are written off.
-func (c *Controller) withoutWrittenOff(ids []int32, announced map[int32]*monitor.Announcement) []int32 {
+func (c *Controller) withoutWrittenOff(ids []int32, announced map[int32]*announce.Announcement) []int32 {
 	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return c.onlyWrittenOff(id, announced[id]) })
 }
 
 // writtenOffWarnings warns of each node with written-off partitions, which stay offline after the admin request.
-func writtenOffWarnings(announced map[int32]*monitor.Announcement) (warnings []string) {
+func writtenOffWarnings(announced map[int32]*announce.Announcement) (warnings []string) {
 	for _, id := range slices.Sorted(maps.Keys(announced)) {
 		if announced[id].OnlyWrittenOff() {
 			warnings = append(warnings, fmt.Sprintf("node %d has the last replica of partitions that are not served: lockstep accept-loss at that node lists them", id))

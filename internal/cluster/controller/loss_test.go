@@ -6,9 +6,10 @@ import (
 	"testing/synctest"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -26,7 +27,7 @@ func TestAcknowledgedRecordsAreGivenUpOnlyByName(t *testing.T) {
 		r.LevelIs(one, fsm.FeatureLevel)
 		one.Applier.Edit(func() {
 			one.Applier.Unready[fsm.TP{Topic: topic.ID}] = true
-			one.Applier.Trouble[group] = []apply.PartitionStatus{{Topic: "t", TopicID: topic.ID, State: string(apply.StateQuarantined),
+			one.Applier.Trouble[group] = []apply.PartitionStatus{{Topic: "t", TopicID: topic.ID, State: replicastate.Quarantined,
 				Salvage: &apply.Salvage{Salvage: repair.Salvage{Resumes: -1}}}}
 		})
 		refused := func(why string, order func() error) {
@@ -42,7 +43,7 @@ func TestAcknowledgedRecordsAreGivenUpOnlyByName(t *testing.T) {
 		accept := func() error { return one.Cluster.AcceptLoss(r.Ctx(), "t", 0, 0, 1) }
 		refused("node 2 is up", accept)
 
-		r.Sees(one, "node 2 as the leader", func(s *monitor.Published) bool { return s.Leaders[group] == 2 })
+		r.Sees(one, "node 2 as the leader", func(s *clientview.Published) bool { return s.Leaders[group] == 2 })
 		r.Stop(2)
 		r.Until("node 1 leads alone", func() bool {
 			known := one.Cluster.Known()

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/repair"
 	"lockstep/transport"
@@ -25,18 +25,18 @@ type lastReplicasRequest struct {
 }
 
 // handleLastReplicas serves transport.MethodLastReplicas.
-func (c *Controller) handleLastReplicas(_ context.Context, q lastReplicasRequest) ([]monitor.LastReplica, error) {
-	return slices.DeleteFunc(c.view.LastReplicas(), func(r monitor.LastReplica) bool { return q.Only != nil && r.TP != *q.Only }), nil
+func (c *Controller) handleLastReplicas(_ context.Context, q lastReplicasRequest) ([]announce.LastReplica, error) {
+	return slices.DeleteFunc(c.view.LastReplicas(), func(r announce.LastReplica) bool { return q.Only != nil && r.TP != *q.Only }), nil
 }
 
 // Losses lists the partitions of this node that have no complete replica, with the offsets that no running node has. Safe for
 // concurrent use.
-func (c *Controller) Losses(ctx context.Context) []monitor.LastReplica {
+func (c *Controller) Losses(ctx context.Context) []announce.LastReplica {
 	return c.withOtherNodes(ctx, c.view.LastReplicas())
 }
 
 // withOtherNodes narrows this node's losses to the offsets that no other running node has. It modifies local.
-func (c *Controller) withOtherNodes(ctx context.Context, local []monitor.LastReplica) []monitor.LastReplica {
+func (c *Controller) withOtherNodes(ctx context.Context, local []announce.LastReplica) []announce.LastReplica {
 	if len(local) == 0 {
 		return nil
 	}
@@ -72,7 +72,7 @@ func (c *Controller) withOtherNodes(ctx context.Context, local []monitor.LastRep
 }
 
 // subtract removes from a loss the offsets that another node still has.
-func subtract(r *monitor.LastReplica, node int32, left repair.Salvage) {
+func subtract(r *announce.LastReplica, node int32, left repair.Salvage) {
 	if left.Kept > r.From {
 		r.Obstacle = fmt.Sprintf("the broker of node %d has more of %s/%d, up to offset %d: run lockstep accept-loss at that node",
 			node, r.Topic, r.TP.Partition, left.Kept-1)
@@ -85,19 +85,19 @@ func subtract(r *monitor.LastReplica, node int32, left repair.Salvage) {
 }
 
 // hostsPartition reports whether a running node holds a partition.
-func (c *Controller) hostsPartition(a *monitor.Announcement, tp fsm.TP) bool {
+func (c *Controller) hostsPartition(a *announce.Announcement, tp fsm.TP) bool {
 	g := c.view.GroupOf(tp.Topic, tp.Partition)
-	return g != nil && slices.Contains(g.Voters(), a.Node) && a.Groups[g.ID].Role != monitor.RoleAway
+	return g != nil && slices.Contains(g.Voters(), a.Node) && a.Groups[g.ID].Role != announce.RoleAway
 }
 
 // fetchSalvages asks a node which offsets it still has of each partition that has no complete replica.
-func (c *Controller) fetchSalvages(ctx context.Context, a *monitor.Announcement, q lastReplicasRequest) map[fsm.TP]repair.Salvage {
+func (c *Controller) fetchSalvages(ctx context.Context, a *announce.Announcement, q lastReplicasRequest) map[fsm.TP]repair.Salvage {
 	ctx, cancel := transport.WithIdleTimeout(ctx, submitTimeout)
 	defer cancel()
 
-	all, err := peercall.Ask[[]monitor.LastReplica](ctx, c.node, a.Node, transport.MethodLastReplicas, q)
+	all, err := peercall.Ask[[]announce.LastReplica](ctx, c.node, a.Node, transport.MethodLastReplicas, q)
 	if err != nil {
-		return announcedSalvages(a)
+		return nil // the node then stands in the way of every loss
 	}
 
 	parts := make(map[fsm.TP]repair.Salvage)
@@ -107,19 +107,6 @@ func (c *Controller) fetchSalvages(ctx context.Context, a *monitor.Announcement,
 			left.Resumes = -1
 		}
 		parts[r.TP] = left
-	}
-	return parts
-}
-
-// announcedSalvages is fetchSalvages for an unreachable node. An announcement lists only some partitions.
-func announcedSalvages(a *monitor.Announcement) map[fsm.TP]repair.Salvage {
-	parts := make(map[fsm.TP]repair.Salvage)
-	for i := range a.Groups {
-		for _, p := range a.Groups[i].Offline {
-			if p.Salvage != nil {
-				parts[fsm.TP{Topic: p.TopicID, Partition: p.Partition}] = p.Salvage.Salvage
-			}
-		}
 	}
 	return parts
 }

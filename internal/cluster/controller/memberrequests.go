@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/raft/raftnode"
-	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/quorum"
 	"lockstep/transport"
@@ -98,7 +98,7 @@ func (c *Controller) RemoveNode(ctx context.Context, id int32, again bool) (warn
 
 // unreplicatedWarnings names the records that would leave the cluster with a node. a is nil if the node has never sent an
 // announcement.
-func unreplicatedWarnings(a *monitor.Announcement) []string {
+func unreplicatedWarnings(a *announce.Announcement) []string {
 	if a == nil || a.Recovery == nil || a.Recovery.Saved+a.Recovery.Unsaved == 0 {
 		return nil
 	}
@@ -116,10 +116,9 @@ func (c *Controller) refusedPartitions(id int32) []string {
 	var out []string
 	for _, a := range announced {
 		for i := range a.Groups {
-			for _, p := range a.Groups[i].Offline {
-				if apply.State(p.State) == apply.StateRefused {
-					out = append(out, p.Topic+"/"+itoa(p.Partition))
-				}
+			rep := &a.Groups[i]
+			for tp := range rep.Table.Listed[replicastate.Refused].All() {
+				out = append(out, c.topicName(rep, tp.Topic)+"/"+itoa(tp.Partition))
 			}
 		}
 	}
@@ -163,9 +162,9 @@ func (c *Controller) checkLeave(id int32) error {
 }
 
 // unhealthy returns an error for each node of ids that is not healthy.
-func unhealthy(ids []int32, announced map[int32]*monitor.Announcement) (bad []error) {
+func unhealthy(ids []int32, announced map[int32]*announce.Announcement) (bad []error) {
 	for _, id := range ids {
-		if why := monitor.UnhealthyReason(announced[id]); why != "" {
+		if why := announce.UnhealthyReason(announced[id]); why != "" {
 			bad = append(bad, fmt.Errorf("node %d %s", id, why))
 		}
 	}
@@ -222,7 +221,7 @@ func (c *Controller) transferHere(ctx context.Context, o transferRequest) error 
 	case o.To != 0 && c.isDrained(to):
 		return fmt.Errorf("node %d is drained: run lockstep undrain %[1]d first", to)
 	}
-	if why := monitor.UnhealthyReason(announced[to]); why != "" {
+	if why := announce.UnhealthyReason(announced[to]); why != "" {
 		return fmt.Errorf("node %d %s", to, why)
 	}
 	if err := c.runTransfer(ctx, g, planned(to, byOperator)); err != nil {
@@ -238,7 +237,7 @@ func (c *Controller) handleTransfer(ctx context.Context, o transferRequest) (pee
 
 // completeWithout returns false and the first group with an explicit placement whose remaining nodes would have no healthy
 // majority without node id. A node that is still joining does not count.
-func (c *Controller) completeWithout(id int32, announced map[int32]*monitor.Announcement) (group uint32, ok bool) {
+func (c *Controller) completeWithout(id int32, announced map[int32]*announce.Announcement) (group uint32, ok bool) {
 	_, nodes := c.node.CatalogNodes()
 	joining := func(id int32) bool { return nodes[id] != nil && nodes[id].State == fsm.NodeJoining }
 	places := c.node.Placements()

@@ -11,9 +11,11 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/clustertest"
 )
@@ -36,7 +38,7 @@ func TestReplaceANode(t *testing.T) {
 
 		m := r.Join(3, r.NewNode(3))
 		m.Applier.Edit(func() {
-			m.Applier.Trouble[1] = []apply.PartitionStatus{{Topic: "t", State: string(apply.StateCopying)}}
+			m.Applier.Trouble[1] = []apply.PartitionStatus{{Topic: "t", State: replicastate.Copying}}
 		})
 		m.Cluster.Open()
 		if err := m.Node.Open(); err != nil {
@@ -54,10 +56,10 @@ func TestReplaceANode(t *testing.T) {
 			t.Errorf("it votes in a group that its broker is copying: %+v", got)
 		}
 		// Clients see a joining node only if it leads a group.
-		r.Sees(r.Members[1], "two nodes for clients", func(s *monitor.Published) bool { return len(s.View.Nodes) == 2 || slices.Contains(s.Leaders, 3) })
+		r.Sees(r.Members[1], "two nodes for clients", func(s *clientview.Published) bool { return len(s.View.Nodes) == 2 || slices.Contains(s.Leaders, 3) })
 		m.Applier.Edit(func() { delete(m.Applier.Trouble, 1) })
 		awaitMember(r, r.Members[1], 3, "member")
-		r.Sees(r.Members[1], "three nodes again", func(s *monitor.Published) bool { return len(s.View.Nodes) == 3 })
+		r.Sees(r.Members[1], "three nodes again", func(s *clientview.Published) bool { return len(s.View.Nodes) == 3 })
 		for _, n := range r.Members[1].Node.Catalog().Servers() {
 			if n.Node == 3 && (!n.Voter || !strings.HasPrefix(n.ID, "3.")) {
 				t.Errorf("in the catalog's group it is %+v", n)
@@ -84,7 +86,7 @@ func TestNoVoteBeforeTheBrokerHasAll(t *testing.T) {
 		awaitMember(r, r.Members[1], 3, "awaited")
 		m := r.Join(3, r.NewNode(3))
 		m.Applier.Edit(func() {
-			m.Applier.Trouble[1] = []apply.PartitionStatus{{Topic: "t", State: string(apply.StateOpening)}}
+			m.Applier.Trouble[1] = []apply.PartitionStatus{{Topic: "t", State: replicastate.Opening}}
 			m.Applier.Stuck = map[uint32]uint64{0: 1}
 		})
 		m.Cluster.Open()
@@ -99,7 +101,7 @@ func TestNoVoteBeforeTheBrokerHasAll(t *testing.T) {
 			waiting := func() bool {
 				next, check = leader.Cluster.NextChange(g)
 				a := leader.Cluster.Announcements()[3]
-				return next == "let node 3 vote" && monitor.HasBroker(a) && a.Incarnation == m.Node.Incarnation() && a.Groups[g].Role == "follower" && a.Groups[g].CommitIndex > 0
+				return next == "let node 3 vote" && announce.HasBroker(a) && a.Incarnation == m.Node.Incarnation() && a.Groups[g].Role == "follower" && a.Groups[g].CommitIndex > 0
 			}
 			if !r.Poll(waiting) {
 				t.Fatalf("group %d is through with %q", g, next)
@@ -165,7 +167,7 @@ func TestRemoveANode(t *testing.T) {
 			t.Fatal(err)
 		}
 		awaitMember(r, r.Members[2], 1, "gone")
-		r.Sees(r.Members[2], "two nodes, leading all", func(s *monitor.Published) bool {
+		r.Sees(r.Members[2], "two nodes, leading all", func(s *clientview.Published) bool {
 			for _, l := range s.Leaders {
 				if l != 2 && l != 3 {
 					return false
@@ -186,7 +188,7 @@ func TestTheCatalogsGroupIsLeftLast(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.Running(t, nil)
 		first := r.Members[1].Cluster
-		r.Sees(r.Members[1], "every group led at home", func(s *monitor.Published) bool { return slices.Equal(s.Leaders, []int32{1, 2, 3}) })
+		r.Sees(r.Members[1], "every group led at home", func(s *clientview.Published) bool { return slices.Equal(s.Leaders, []int32{1, 2, 3}) })
 		announced := first.Announcements()
 		if err := first.CheckCatalogLast(2, announced); err != nil {
 			t.Errorf("a member that nobody asked to leave: %v", err)
@@ -232,7 +234,7 @@ func TestTransfer(t *testing.T) {
 		if err := r.Members[3].Cluster.Transfer(r.Ctx(), 0, 2); err != nil {
 			t.Fatal(err)
 		}
-		r.Sees(r.Members[3], "group 0 led by node 2", func(s *monitor.Published) bool { return s.Leaders[0] == 2 })
+		r.Sees(r.Members[3], "group 0 led by node 2", func(s *clientview.Published) bool { return s.Leaders[0] == 2 })
 		for _, bad := range []struct {
 			group uint32
 			to    int32

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"lockstep/fsm"
-	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/words"
 )
 
@@ -43,10 +42,8 @@ func (c *Controller) ownTopicsWarnings(id int32) (warnings []string) {
 	c.node.Catalog().Read(func(g *fsm.Group) { waiting = g.Catalog.Adoption.Waiting }) // their broker is not recorded
 	if a := c.view.LastKnown(id); a != nil {
 		for i := range a.Groups {
-			for _, p := range a.Groups[i].Offline {
-				if repair.CauseOf(p.Reason) == repair.CauseForeign {
-					aside = append(aside, p.Topic)
-				}
+			for topic := range a.Groups[i].Table.Foreign {
+				aside = append(aside, c.topicName(&a.Groups[i], topic))
 			}
 		}
 	}

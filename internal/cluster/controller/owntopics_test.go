@@ -9,6 +9,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/clustertest"
 )
@@ -27,8 +28,8 @@ func removeNodeWithOwnTopics(t *testing.T, replace bool) {
 		r.Holds(one, fsm.CatalogGroup, "the feature level", func(g *fsm.Group) bool { return g.Catalog.FeatureLevel >= fsm.WitnessLevel })
 		three.Applier.Edit(func() {
 			three.Applier.Trouble[1] = []apply.PartitionStatus{
-				{Topic: "mine", State: string(apply.StateQuarantined), Reason: repair.CauseForeign.Reasonf("kept aside")},
-				{Topic: "copied", State: string(apply.StateCopying)},
+				{Topic: "mine", State: replicastate.Quarantined, Reason: repair.CauseForeign.Reasonf("kept aside")},
+				{Topic: "copied", State: replicastate.Copying},
 			}
 		})
 		watch.Pause(t.Context(), 5*time.Second)

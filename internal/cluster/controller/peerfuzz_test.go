@@ -9,11 +9,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/controller"
-	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/transport"
 )
@@ -33,12 +34,13 @@ func FuzzPeerCalls(f *testing.F) {
 	seed(0, controller.BatchQuery{Batch: b, Release: true})
 	seed(1, uint64(3))
 	seed(2, controller.TransferRequest{Group: 1, To: 2})
-	groups := []monitor.GroupReport{{Group: 0, Role: "leader", Leading: true, Term: 2, AppliedIndex: 9, Servers: map[int32]bool{1: true, 2: true}},
-		{Group: 1, Role: "follower", Offline: []apply.PartitionStatus{{Topic: "t", TopicID: 3, State: string(apply.StateCopying)}}, Incomplete: 1},
-		{Group: 2, Role: monitor.RoleAway, NotReady: []fsm.TP{{Topic: 3}}}}
+	groups := []announce.GroupReport{{Group: 0, Role: "leader", Leading: true, Term: 2, AppliedIndex: 9, Servers: map[int32]bool{1: true, 2: true}},
+		{Group: 1, Role: "follower", Reasons: []apply.PartitionStatus{{Topic: "t", TopicID: 3, State: replicastate.Copying}},
+			Table: replicastate.TableOf(replicastate.Ready, map[fsm.TP]replicastate.State{{Topic: 3}: replicastate.Copying})},
+		{Group: 2, Role: announce.RoleAway, Table: replicastate.Table{Unserved: replicastate.Set{3: {0}}}}}
 	seed(3, map[string]fsm.TP{"only": b.TP})
 	seed(4, repair.VerifyRequest{Waited: 1, Logs: []repair.LogToVerify{{TP: b.TP, End: 7}}})
-	seed(5, monitor.Announcement{Node: 2, Process: "a", Number: 1, Broker: monitor.BrokerReport{Up: true}, Groups: groups})
+	seed(5, announce.Announcement{Node: 2, Process: "a", Number: 1, Broker: announce.BrokerReport{Up: true}, Groups: groups})
 	n := raftnode.New(raftnode.Config{ClusterID: "test", NodeID: 1, DataDir: f.TempDir(), Version: "test", Groups: clustertest.Groups,
 		Listen: "127.0.0.1:1", Peers: map[int32]string{1: "127.0.0.1:1", 2: "127.0.0.1:2"}, Logger: hclog.NewNullLogger()})
 	if err := n.Init(); err != nil {
@@ -48,7 +50,7 @@ func FuzzPeerCalls(f *testing.F) {
 	a.Refused.BatchIs = apply.BatchMissing
 	said := make(announcements)
 	c := controller.New(controller.Config{Self: 1, Logger: hclog.NewNullLogger(),
-		Broker: func() monitor.BrokerReport { return monitor.BrokerReport{Up: true} }}, n, a, said, nil)
+		Broker: func() announce.BrokerReport { return announce.BrokerReport{Up: true} }}, n, a, said, nil)
 	ctx, cancel := context.WithCancel(f.Context())
 	cancel() // nothing is waited for
 	f.Fuzz(func(t *testing.T, method byte, payload []byte) {
@@ -57,7 +59,7 @@ func FuzzPeerCalls(f *testing.F) {
 			if err != nil && response != nil {
 				t.Errorf("an answer and an error: %q, %v", response, err)
 			}
-		} else if a, err := monitor.ParseAnnouncement(payload, 2, clustertest.Groups); err == nil {
+		} else if a, err := announce.Parse(payload, 2, clustertest.Groups); err == nil {
 			said[2] = a
 		}
 		for _, h := range c.PeerRefusals() {

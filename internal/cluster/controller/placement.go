@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/raft/raftnode"
 )
 
@@ -71,9 +71,9 @@ func (c *Controller) Placement() PlacementReport {
 	return out
 }
 
-func (c *Controller) placementOf(g *raftnode.Group, p *fsm.Placement, announced map[int32]*monitor.Announcement) GroupPlacement {
+func (c *Controller) placementOf(g *raftnode.Group, p *fsm.Placement, announced map[int32]*announce.Announcement) GroupPlacement {
 	r := GroupPlacement{Group: g.ID}
-	_, report := monitor.AnnouncedLeader(g.ID, announced)
+	_, report := announce.AnnouncedLeader(g.ID, announced)
 	if report != nil {
 		for _, id := range slices.Sorted(maps.Keys(report.Servers)) {
 			if report.Servers[id] {

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/testkit/clustertest"
 )
@@ -21,7 +21,7 @@ func TestPlaceAGroup(t *testing.T) {
 		const group, part = 1, 1
 		r := clustertest.Running(t, func(c *clustertest.Config) { c.Auto.ReplicationFactor = 1 })
 		topic := r.Create(r.Members[1], "t", 3)
-		r.Sees(r.Members[2], "the topic, led at home", func(s *monitor.Published) bool { return clustertest.Leads(s, "t", part) == 2 })
+		r.Sees(r.Members[2], "the topic, led at home", func(s *clientview.Published) bool { return clustertest.Leads(s, "t", part) == 2 })
 		if a := r.Produce(r.Members[2], topic, part, clustertest.Batch(-1, 0, "v")); a.Code != 0 {
 			t.Fatalf("before: %+v", a)
 		}
@@ -29,7 +29,7 @@ func TestPlaceAGroup(t *testing.T) {
 		for _, to := range []int32{3, 1, 2, 3} {
 			moveGroup(r, r.Members[2], group, to)
 			for _, m := range r.Members {
-				r.Sees(m, "the partition where it went, and nowhere else", func(s *monitor.Published) bool {
+				r.Sees(m, "the partition where it went, and nowhere else", func(s *clientview.Published) bool {
 					p := s.View.Topics.Named("t").Partitions[part]
 					return p.Leader == to && slices.Equal(p.Replicas, []int32{to}) && slices.Equal(p.ISR, []int32{to})
 				})

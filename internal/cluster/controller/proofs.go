@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
@@ -46,7 +47,7 @@ func (r *rebuilder) awaitPeersVerified(ctx context.Context, d apply.Damage, forc
 	if stuck {
 		r.waitForOperator(d, why.Error())
 	} else if why != nil {
-		r.rebuilds.set(d.Topic, d.Name, monitor.StageVerifying, why.Error())
+		r.rebuilds.set(d.Topic, d.Name, announce.StageVerifying, why.Error())
 	}
 	return why
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/testkit/clustertest"
@@ -40,7 +40,7 @@ func TestLearnerNeedsAMajorityToRebuild(t *testing.T) {
 		m.Applier.Edit(func() {
 			m.Applier.Damage = []apply.Damage{{Topic: topic, Name: "t", Partitions: []apply.PartitionStatus{{Topic: "t", TopicID: topic}}}}
 		})
-		awaitStage(r, m, monitor.StageFrozen)
+		awaitStage(r, m, announce.StageFrozen)
 		if _, rebuilt := rebuildCalls(m.Applier); len(rebuilt) > 0 {
 			t.Error("the copy was destroyed")
 		}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 )
 
 // logLevelAfter is how long one node must block a feature level upgrade before the leader logs the reason. The delay avoids a
@@ -24,7 +24,7 @@ type levelRaise struct {
 	since  time.Time
 	logged bool
 
-	majoritySince time.Time // since when monitor.MajorityCanServe holds; zero if it does not
+	majoritySince time.Time // since when announce.MajorityCanServe holds; zero if it does not
 }
 
 // raiseFeatureLevel raises the feature level to the highest that every member supports, if this node leads the catalog.
@@ -35,8 +35,8 @@ func (c *Controller) raiseFeatureLevel(ctx context.Context, w *levelRaise, leads
 	now := c.node.FeatureLevel()
 	_, nodes := c.node.CatalogNodes()
 	announced := c.view.Announcements()
-	level, why := monitor.CommonFeatureLevel(c.node, nodes, announced)
-	early := max(now, level) < fsm.MinServingLevel && w.majorityIsStable(monitor.MajorityCanServe(c.node, announced))
+	level, why := announce.CommonFeatureLevel(c.node, nodes, announced)
+	early := max(now, level) < fsm.MinServingLevel && w.majorityIsStable(announce.MajorityCanServe(c.node, announced))
 	if early {
 		level = c.levelWithoutMember(announced)
 	}
@@ -66,11 +66,11 @@ func (c *Controller) raiseFeatureLevel(ctx context.Context, w *levelRaise, leads
 //
 // A new cluster treats that member like one that has never started. Below fsm.ClockProducersLevel it would give out the producer
 // ids of an earlier cluster on the same brokers.
-func (c *Controller) levelWithoutMember(announced map[int32]*monitor.Announcement) int {
+func (c *Controller) levelWithoutMember(announced map[int32]*announce.Announcement) int {
 	var isNew bool
 	c.node.Catalog().Read(func(g *fsm.Group) { isNew = g.Catalog.FeatureLevel == 0 && g.Catalog.NewestTopic() == 0 })
 	if isNew {
-		return monitor.RunningFeatureLevel(announced)
+		return announce.RunningFeatureLevel(announced)
 	}
 	return fsm.MinServingLevel
 }

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
-	"lockstep/internal/replica/apply"
+	"lockstep/internal/cluster/announce"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/sys/advice"
 )
 
@@ -83,7 +83,7 @@ func (r *reaper) count(now time.Time, nodes map[int32]*fsm.CatalogNode, heard ma
 
 // reachableByAnyNode returns the nodes that any node receives announcements from, so that one broken link does not count as a failure.
 // A replaced node cannot appear here, because no node accepts its announcements.
-func reachableByAnyNode(announced map[int32]*monitor.Announcement) map[int32]bool {
+func reachableByAnyNode(announced map[int32]*announce.Announcement) map[int32]bool {
 	heard := make(map[int32]bool)
 	for id, a := range announced {
 		heard[id] = true
@@ -146,7 +146,7 @@ func (r *reaper) logWaiting(c *Controller, dead int32, why string, more ...any) 
 // whyMayHoldOnlyCopy returns why the dead member's broker may have the only copy of a batch, or "". A batch that all remaining brokers
 // reject is truncated, although the removed node may have acknowledged it as leader. So every remaining broker must first
 // store all entries that were applied when the member timed out. A manual removal skips this check.
-func (c *Controller) whyMayHoldOnlyCopy(r *reaper, dead int32, nodes map[int32]*fsm.CatalogNode, announced map[int32]*monitor.Announcement) string {
+func (c *Controller) whyMayHoldOnlyCopy(r *reaper, dead int32, nodes map[int32]*fsm.CatalogNode, announced map[int32]*announce.Announcement) string {
 	if why := c.otherCluster(dead); why != "" {
 		return why
 	}
@@ -154,7 +154,7 @@ func (c *Controller) whyMayHoldOnlyCopy(r *reaper, dead int32, nodes map[int32]*
 		return "" // a witness has no broker, and never acknowledges a write
 	}
 	if refused := c.applier.Refusals(); len(refused) > 0 {
-		return partitionIs(refused[0].Topic, refused[0].TP.Partition, string(apply.StateRefused), c.cfg.Self)
+		return partitionIs(refused[0].Topic, refused[0].TP.Partition, replicastate.Refused, c.cfg.Self)
 	}
 	if why := keyConflict(announced); why != "" {
 		return why
@@ -164,7 +164,7 @@ func (c *Controller) whyMayHoldOnlyCopy(r *reaper, dead int32, nodes map[int32]*
 		r.requiredIndexes = make(map[uint32]uint64)
 		for _, g := range groups {
 			// A leader has applied everything that was committed in earlier terms.
-			_, lead := monitor.AnnouncedLeader(g.ID, announced)
+			_, lead := announce.AnnouncedLeader(g.ID, announced)
 			if lead == nil {
 				return fmt.Sprintf("no node announces that it leads Raft group %d", g.ID)
 			}
@@ -179,20 +179,18 @@ func (c *Controller) whyMayHoldOnlyCopy(r *reaper, dead int32, nodes map[int32]*
 		for _, g := range groups {
 			rep := &announced[id].Groups[g.ID]
 			switch {
-			case rep.Role == monitor.RoleAway, announced[id].Replica(g.ID).Has(r.requiredIndexes[g.ID]):
-			case len(rep.Offline) > 0:
-				p := &rep.Offline[0]
+			case rep.Role == announce.RoleAway, announced[id].Replica(g.ID).Has(r.requiredIndexes[g.ID]):
+			case len(rep.Reasons) > 0:
+				p := &rep.Reasons[0]
 				return partitionIs(p.Topic, p.Partition, p.State, id)
+			case !announce.HasBroker(announced[id]):
+				return fmt.Sprintf("node %d %s", id, announce.UnhealthyReason(announced[id]))
 			default:
 				return fmt.Sprintf("the broker of node %d has not caught up with Raft group %d yet", id, g.ID)
 			}
 		}
 	}
 	return ""
-}
-
-func partitionIs(topic string, partition int32, state string, node int32) string {
-	return fmt.Sprintf("partition %s/%d is %s on node %d", topic, partition, state, node)
 }
 
 // pendingChanges lists the nodes that are joining or leaving.

@@ -9,9 +9,11 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
+	"lockstep/internal/cluster/announce"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/cluster/controller"
-	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -31,7 +33,7 @@ func TestSilentMemberIsRemoved(t *testing.T) {
 		if !said.Has("removing a member that has been unreachable", "node=3", "silent=", "members add 3") {
 			t.Error("nobody was told")
 		}
-		r.Sees(r.Members[1], "two nodes", func(s *monitor.Published) bool { return len(s.View.Nodes) == 2 })
+		r.Sees(r.Members[1], "two nodes", func(s *clientview.Published) bool { return len(s.View.Nodes) == 2 })
 	})
 }
 
@@ -43,11 +45,11 @@ func TestNobodyIsReapedFromAMinority(t *testing.T) {
 		r := clustertest.Running(t, func(cfg *clustertest.Config) {
 			cfg.Auto.ReapAfter, cfg.Logger = reapSoon, hclog.New(&hclog.LoggerOptions{Output: &said, Level: hclog.Warn})
 		})
-		r.Members[2].Broker.Set(monitor.BrokerReport{})
+		r.Members[2].Broker.Set(announce.BrokerReport{})
 		r.Stop(3)
 		awaitLog(r, &said, "cannot remove an unreachable member yet", "node 2 has no broker")
 		awaitMember(r, r.Members[1], 3, "member")
-		r.Members[2].Broker.Set(monitor.BrokerReport{Up: true, Since: time.Now()})
+		r.Members[2].Broker.Set(announce.BrokerReport{Up: true, Since: time.Now()})
 		awaitMember(r, r.Members[1], 3, "gone")
 	})
 }
@@ -70,7 +72,7 @@ func TestSilentMembersStayByDefault(t *testing.T) {
 		one.Reap(r.Ctx(), soon)
 		awaitMember(r, r.Members[1], 3, "member")
 		r.Start(3)
-		r.Sees(r.Members[1], "node 3", func(*monitor.Published) bool { announced := one.Announcements(); return announced[3] != nil })
+		r.Sees(r.Members[1], "node 3", func(*clientview.Published) bool { announced := one.Announcements(); return announced[3] != nil })
 		one.Reap(r.Ctx(), soon)
 		if soon.Silence(3) != 0 {
 			t.Errorf("a node that came back has been silent for %s", soon.Silence(3))
@@ -112,7 +114,7 @@ func TestNobodyIsReapedWhoMayHaveTheOnlyCopy(t *testing.T) {
 		"another one is attaching": {
 			func(r *clustertest.Rig) {
 				r.Members[2].Applier.Edit(func() {
-					r.Members[2].Applier.Trouble[1] = []apply.PartitionStatus{{Topic: "t", Partition: 4, State: string(apply.StateConnecting)}}
+					r.Members[2].Applier.Trouble[1] = []apply.PartitionStatus{{Topic: "t", Partition: 4, State: replicastate.Connecting}}
 				})
 			},
 			func(r *clustertest.Rig) { r.Members[2].Applier.Edit(func() { clear(r.Members[2].Applier.Trouble) }) },
@@ -174,7 +176,7 @@ func TestAcknowledgedByTheDeadIsNotTruncated(t *testing.T) {
 		for _, m := range r.Members {
 			setBatchStatus(m, group, apply.Batch{TP: tp, Index: index}, apply.BatchRefused)
 			m.Applier.Edit(func() {
-				m.Applier.Trouble[group] = []apply.PartitionStatus{{Topic: "t", TopicID: tp.Topic, State: string(apply.StateRefused)}}
+				m.Applier.Trouble[group] = []apply.PartitionStatus{{Topic: "t", TopicID: tp.Topic, State: replicastate.Refused}}
 			})
 		}
 		awaitLog(r, &said, "cannot remove an unreachable member yet", "node=3", "t/0 is refused")

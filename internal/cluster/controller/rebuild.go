@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/apply/topics"
 	"lockstep/internal/replica/rebuild"
@@ -55,11 +55,11 @@ type rebuilds struct {
 
 	mu        sync.Mutex                 // guards the fields below
 	requested map[uint64]rebuild.Options // topics that an operator wants rebuilt
-	stages    map[uint64]monitor.RebuildStatus
+	stages    map[uint64]announce.RebuildStatus
 }
 
 func newRebuilds() rebuilds {
-	return rebuilds{wake: make(chan struct{}, 1), requested: make(map[uint64]rebuild.Options), stages: make(map[uint64]monitor.RebuildStatus)}
+	return rebuilds{wake: make(chan struct{}, 1), requested: make(map[uint64]rebuild.Options), stages: make(map[uint64]announce.RebuildStatus)}
 }
 
 // set stores a stage. It returns whether the stage has changed.
@@ -71,7 +71,7 @@ func (r *rebuilds) set(topic uint64, name, stage, reason string) bool {
 	if old.Stage == stage {
 		since = old.Since
 	}
-	r.stages[topic] = monitor.RebuildStatus{Topic: name, TopicID: topic, Stage: stage, Reason: reason, Since: since}
+	r.stages[topic] = announce.RebuildStatus{Topic: name, TopicID: topic, Stage: stage, Reason: reason, Since: since}
 	return old.Stage != stage
 }
 
@@ -79,10 +79,10 @@ func (r *rebuilds) set(topic uint64, name, stage, reason string) bool {
 // until a peer's response changes.
 func (r *rebuilds) noteVerifying(topic uint64, name string) {
 	r.mu.Lock()
-	frozen := r.stages[topic].Stage == monitor.StageFrozen
+	frozen := r.stages[topic].Stage == announce.StageFrozen
 	r.mu.Unlock()
 	if !frozen {
-		r.set(topic, name, monitor.StageVerifying, "")
+		r.set(topic, name, announce.StageVerifying, "")
 	}
 }
 
@@ -112,10 +112,10 @@ func (r *rebuilds) request(topic uint64) (o rebuild.Options, requested bool) {
 }
 
 // Rebuilds reports on the topics that this node is rebuilding or needs to rebuild. It is safe for concurrent use.
-func (r *rebuilder) Rebuilds() []monitor.RebuildStatus {
+func (r *rebuilder) Rebuilds() []announce.RebuildStatus {
 	r.rebuilds.mu.Lock()
 	defer r.rebuilds.mu.Unlock()
-	return slices.SortedFunc(maps.Values(r.rebuilds.stages), func(a, b monitor.RebuildStatus) int { return cmp.Compare(a.TopicID, b.TopicID) })
+	return slices.SortedFunc(maps.Values(r.rebuilds.stages), func(a, b announce.RebuildStatus) int { return cmp.Compare(a.TopicID, b.TopicID) })
 }
 
 // Rebuild requests the rebuild of a topic with quarantined partitions on this node, whatever recovery.rebuild says. Replicas
@@ -204,7 +204,7 @@ func (r *rebuilder) releaseLocks(ctx context.Context, damaged []apply.Damage) {
 			continue
 		}
 		if incomplete := r.incompletePartitions(t); incomplete > 0 {
-			r.rebuilds.set(id, t.Name, monitor.StageCopying, fmt.Sprintf("%d of %d partitions are not complete yet", incomplete, t.Opened))
+			r.rebuilds.set(id, t.Name, announce.StageCopying, fmt.Sprintf("%d of %d partitions are not complete yet", incomplete, t.Opened))
 			continue
 		}
 		if r.releaseLock(ctx, id) {
@@ -239,7 +239,7 @@ func (r *rebuilder) rebuild(ctx context.Context, d apply.Damage, o rebuild.Optio
 	}
 	if err := r.submit(ctx, fsm.KindTakeRebuild, fsm.TakeRebuild{Topic: d.Topic, Node: r.cfg.Self}); err != nil {
 		if ke, ok := errors.AsType[*proxy.KafkaError](err); ok && ke.Code == fsm.CodeBusy {
-			r.rebuilds.set(d.Topic, d.Name, monitor.StageLock, ke.Message)
+			r.rebuilds.set(d.Topic, d.Name, announce.StageLock, ke.Message)
 			if o.Force {
 				return errors.Join(err, r.breakLock(ctx, d))
 			}
@@ -258,17 +258,17 @@ func (r *rebuilder) rebuild(ctx context.Context, d apply.Damage, o rebuild.Optio
 		o.Confirm = func(ctx context.Context) error { return r.awaitPeersVerified(ctx, d, o.Force, job.sinceForDeletion()) }
 	}
 
-	r.rebuilds.set(d.Topic, d.Name, monitor.StageRemaking, "")
+	r.rebuilds.set(d.Topic, d.Name, announce.StageRemaking, "")
 	o.Unfinished, o.Searched = &job.search, r.searchProgress(d)
 	if err := r.applier.Rebuild(ctx, d.Topic, o); err != nil {
 		switch {
 		case errors.Is(err, topics.ErrNotOurs):
 			r.waitForOperator(d, err.Error())
 		case errors.Is(err, saved.ErrNeedsOperator):
-			r.rebuilds.set(d.Topic, d.Name, monitor.StageRequest, err.Error())
+			r.rebuilds.set(d.Topic, d.Name, announce.StageRequest, err.Error())
 			r.log.Warn("a topic with quarantined partitions is waiting for `lockstep rebuild`", "topic", d.Name, "quarantined", len(d.Partitions), "reason", err)
 		default:
-			r.rebuilds.set(d.Topic, d.Name, monitor.StageRemaking, err.Error())
+			r.rebuilds.set(d.Topic, d.Name, announce.StageRemaking, err.Error())
 		}
 		for _, now := range r.applier.Damaged() {
 			if now.Topic == d.Topic && !now.Begun {
@@ -316,7 +316,7 @@ func (r *rebuilder) abandonLock(ctx context.Context, topic uint64) error {
 
 // waitForOperator notes that the rebuild cannot go on without an operator.
 func (r *rebuilder) waitForOperator(d apply.Damage, why string) {
-	if r.rebuilds.set(d.Topic, d.Name, monitor.StageFrozen, why) {
+	if r.rebuilds.set(d.Topic, d.Name, announce.StageFrozen, why) {
 		r.log.Error("a quarantined topic cannot be rebuilt automatically: check the other nodes' replicas (lockstep verify), and run lockstep rebuild --force if one of them is correct",
 			"topic", d.Name, "reason", why)
 	}

@@ -8,8 +8,9 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/cluster/announce"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/cluster/controller"
-	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/apply/topics"
@@ -38,7 +39,7 @@ func TestRebuild(t *testing.T) {
 			})
 		})
 		m := r.Members[3]
-		awaitStage(r, m, monitor.StageCopying)
+		awaitStage(r, m, announce.StageCopying)
 		r.Holds(r.Members[1], 0, "the lock", lockOf(topic, 3))
 		for id := int32(1); id <= 2; id++ {
 			if asked, rebuilt := rebuildCalls(r.Members[id].Applier); asked == 0 || len(rebuilt) > 0 {
@@ -65,10 +66,10 @@ func TestRebuildNeedsTheOthers(t *testing.T) {
 		"one quarantines": {func(r *clustertest.Rig) {
 			r.Members[2].Applier.Proofs[1] = repair.PartitionProof{Partition: 1, Reason: "quarantined corrupt"}
 		},
-			monitor.StageFrozen, "node 2: partition 1: its replica is not complete: quarantined corrupt"},
-		"one is behind":         {func(r *clustertest.Rig) { r.Members[1].Applier.Proofs[0].Verified = -1 }, monitor.StageVerifying, "node 1: partition 0: scrubbed up to offset -1 of 0"},
-		"one lacks a partition": {func(r *clustertest.Rig) { r.Members[1].Applier.Proofs = proofsOf(0, 0) }, monitor.StageVerifying, "node 1: partition 2: the node does not have this partition yet"},
-		"one is away":           {func(r *clustertest.Rig) { r.Stop(2) }, monitor.StageVerifying, "node 2"},
+			announce.StageFrozen, "node 2: partition 1: its replica is not complete: quarantined corrupt"},
+		"one is behind":         {func(r *clustertest.Rig) { r.Members[1].Applier.Proofs[0].Verified = -1 }, announce.StageVerifying, "node 1: partition 0: scrubbed up to offset -1 of 0"},
+		"one lacks a partition": {func(r *clustertest.Rig) { r.Members[1].Applier.Proofs = proofsOf(0, 0) }, announce.StageVerifying, "node 1: partition 2: the node does not have this partition yet"},
+		"one is away":           {func(r *clustertest.Rig) { r.Stop(2) }, announce.StageVerifying, "node 2"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -124,7 +125,7 @@ func TestRebuildOfTheOnlyPlacedCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := damagedRig(t, func(c *clustertest.Config) { c.Auto.AutoRebuild, c.Auto.ReplicationFactor = true, 1 },
 			func(r *clustertest.Rig, _ uint64) { moveGroup(r, r.Members[3], 1, 3) })
-		if s := awaitStage(r, r.Members[3], monitor.StageFrozen); !strings.Contains(s.Reason, "only copy") {
+		if s := awaitStage(r, r.Members[3], announce.StageFrozen); !strings.Contains(s.Reason, "only copy") {
 			t.Errorf("%+v", s)
 		}
 		if _, rebuilt := rebuildCalls(r.Members[3].Applier); len(rebuilt) > 0 {
@@ -148,7 +149,7 @@ func TestOneRebuildAtATime(t *testing.T) {
 		})
 		m := r.Members[3]
 		r.Submit(r.Members[2].Node, 0, fsm.KindTakeRebuild, fsm.TakeRebuild{Topic: topic, Node: 2})
-		if s := awaitStage(r, m, monitor.StageLock); !strings.Contains(s.Reason, "node 2") {
+		if s := awaitStage(r, m, announce.StageLock); !strings.Contains(s.Reason, "node 2") {
 			t.Errorf("%+v", s)
 		}
 		if _, rebuilt := rebuildCalls(m.Applier); len(rebuilt) > 0 {
@@ -172,7 +173,7 @@ func TestRebuildLockOfADeadNode(t *testing.T) {
 			})
 		})
 		m := r.Members[3]
-		awaitStage(r, m, monitor.StageLock)
+		awaitStage(r, m, announce.StageLock)
 		if err := m.Cluster.Rebuild("t", rebuild.Options{Force: true}); err != nil {
 			t.Fatal(err)
 		}
@@ -212,7 +213,7 @@ func TestRebuildByOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := damagedRig(t, nil, nil)
 		m := r.Members[3]
-		awaitStage(r, m, monitor.StageRequest)
+		awaitStage(r, m, announce.StageRequest)
 		if err := r.Members[1].Cluster.Rebuild("t", rebuild.Options{}); !errors.Is(err, controller.ErrNoDamage) {
 			t.Errorf("a node with nothing to rebuild: %v", err)
 		}
@@ -236,7 +237,7 @@ func TestRebuildLeavesOthersTopics(t *testing.T) {
 		r, topic := damagedRig(t, func(c *clustertest.Config) { c.Auto.AutoRebuild = true }, func(r *clustertest.Rig, _ uint64) {
 			r.Members[3].Applier.OnRebuild = func(uint64) error { return topics.ErrNotOurs }
 		})
-		awaitStage(r, r.Members[3], monitor.StageFrozen)
+		awaitStage(r, r.Members[3], announce.StageFrozen)
 		r.Holds(r.Members[3], 0, "no lock", lockOf(topic, 0))
 	})
 }
@@ -379,12 +380,12 @@ func TestRebuildOfTheOnlyCopy(t *testing.T) {
 		delete(r.Peers, 3)
 		r.Start(1)
 		m := r.Members[1]
-		r.Sees(m, "a catalog", func(s *monitor.Published) bool { return s.View.CatalogReady })
+		r.Sees(m, "a catalog", func(s *clientview.Published) bool { return s.View.CatalogReady })
 		topic := r.Create(m, "t", 1).ID
 		m.Applier.Edit(func() {
 			m.Applier.Damage = []apply.Damage{{Topic: topic, Name: "t", Partitions: []apply.PartitionStatus{{Topic: "t", TopicID: topic}}}}
 		})
-		if s := awaitStage(r, m, monitor.StageRequest); !strings.Contains(s.Reason, "run lockstep rebuild t, which serves") {
+		if s := awaitStage(r, m, announce.StageRequest); !strings.Contains(s.Reason, "run lockstep rebuild t, which serves") {
 			t.Errorf("%+v", s)
 		}
 		if err := m.Cluster.Rebuild("t", rebuild.Options{Force: true}); err == nil {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/rebuild"
 	"lockstep/internal/replica/repair"
@@ -178,7 +178,7 @@ func (r *rebuilder) noteAcknowledged(d apply.Damage) {
 
 // awaitRequest shows that a topic waits for lockstep rebuild.
 func (r *rebuilder) awaitRequest(d apply.Damage, why string) {
-	if r.rebuilds.set(d.Topic, d.Name, monitor.StageRequest, why) {
+	if r.rebuilds.set(d.Topic, d.Name, announce.StageRequest, why) {
 		r.log.Warn("a topic with quarantined partitions is waiting for `lockstep rebuild`", "topic", d.Name, "quarantined", len(d.Partitions))
 	}
 }
@@ -205,7 +205,7 @@ func (r *rebuilder) noteAttempt(end attempt, j *rebuildJob) {
 		r.rebuilds.mu.Lock()
 		delete(r.rebuilds.requested, end.d.Topic)
 		r.rebuilds.mu.Unlock()
-		r.rebuilds.set(end.d.Topic, end.d.Name, monitor.StageCopying, "")
+		r.rebuilds.set(end.d.Topic, end.d.Name, announce.StageCopying, "")
 	case errors.Is(end.err, saved.ErrNeedsOperator):
 		j.startOver()
 		j.retryAt = time.Now().Add(operatorPause)

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/rebuild"
@@ -86,7 +86,7 @@ func TestRebuildNoticesALossAtThePeerThatFinishedFirst(t *testing.T) {
 		if _, rebuilt := rebuildCalls(r.Members[3].Applier); len(rebuilt) > 0 {
 			t.Fatal("the replica was deleted")
 		}
-		awaitStage(r, r.Members[3], monitor.StageFrozen)
+		awaitStage(r, r.Members[3], announce.StageFrozen)
 	})
 }
 
@@ -97,7 +97,7 @@ func TestForceDoesNotWaitForASlowPeer(t *testing.T) {
 			verifying(r, func(uint64, time.Duration) []repair.PartitionProof { return []repair.PartitionProof{{Pending: true}} })
 		})
 		m := r.Members[3]
-		awaitStage(r, m, monitor.StageVerifying)
+		awaitStage(r, m, announce.StageVerifying)
 
 		if err := m.Cluster.Rebuild("t", rebuild.Options{Force: true}); err != nil {
 			t.Fatal(err)

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/raft/raftnode"
 )
@@ -25,7 +25,7 @@ func TestStatusTellsOfOtherNodes(t *testing.T) {
 				slots += n.Coordinators
 			}
 			return n.State == status.NodeUp && n.Silent >= 0 && n.Silent < 1500*time.Millisecond && slots == fsm.CoordinatorSlots &&
-				len(n.Rebuilds) == 1 && n.Rebuilds[0].Stage == monitor.StageRequest && len(s.Rebuilds) == 0
+				len(n.Rebuilds) == 1 && n.Rebuilds[0].Stage == announce.StageRequest && len(s.Rebuilds) == 0
 		})
 		r.Stop(other.ID)
 		r.Reports(asked, "node 3 not up", func(s status.Cluster) bool {

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
@@ -90,7 +90,7 @@ func TestReconcileAfterACrash(t *testing.T) {
 			m.Cluster.Open()
 		}
 		for _, m := range r.Members {
-			r.Sees(m, "every topic as the catalog wants it", func(s *monitor.Published) bool {
+			r.Sees(m, "every topic as the catalog wants it", func(s *clientview.Published) bool {
 				got := make(map[string]int)
 				for name, topic := range s.View.Topics.All() {
 					got[name] = len(topic.Partitions)

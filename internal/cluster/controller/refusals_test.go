@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/testkit/clustertest"
@@ -115,13 +115,13 @@ func TestTruncationUnderALaterLeader(t *testing.T) {
 		if office.Required[tp] != 1 {
 			t.Fatalf("the next leader begins at offset %d", office.Required[tp])
 		}
-		r.Sees(lead, "no leader of the partition", func(s *monitor.Published) bool { return clustertest.Leads(s, "t", 0) <= 0 })
+		r.Sees(lead, "no leader of the partition", func(s *clientview.Published) bool { return clustertest.Leads(s, "t", 0) <= 0 })
 		for _, m := range r.Members {
 			setBatchStatus(m, group, b, apply.BatchRefused)
 		}
 		r.HoldsPartition(lead, group, tp, "the cut", func(p *fsm.Partition) bool { return p.NextOffset == 0 })
 		lead.Applier.Edit(func() { lead.Applier.Refused.Refused = nil })
-		r.Sees(lead, "the leader of the partition", func(s *monitor.Published) bool { return clustertest.Leads(s, "t", 0) == next })
+		r.Sees(lead, "the leader of the partition", func(s *clientview.Published) bool { return clustertest.Leads(s, "t", 0) == next })
 		if lead.Node.Group(group).Leading.Get() != office {
 			t.Error("it was elected once more meanwhile")
 		}

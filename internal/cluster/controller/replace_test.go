@@ -10,9 +10,10 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -54,20 +55,20 @@ func TestEmptyNodeReplacesItsMember(t *testing.T) {
 		}
 		waits("the broker has topics")
 
-		two.Broker.Set(monitor.BrokerReport{})
+		two.Broker.Set(announce.BrokerReport{})
 		two.Applier.Edit(func() {
-			two.Applier.Trouble[1] = []apply.PartitionStatus{{Topic: "t", Partition: 1, State: string(apply.StateRefused)}}
+			two.Applier.Trouble[1] = []apply.PartitionStatus{{Topic: "t", Partition: 1, State: replicastate.Refused}}
 		})
 		for _, m := range []*clustertest.Member{r.Members[1], two} {
 			r.Until("node 2 announces it", func() bool {
 				a := m.Cluster.Announcements()[2]
-				return a != nil && !a.Broker.Up && len(a.Groups[1].Offline) > 0
+				return a != nil && !a.Broker.Up && a.Groups[1].Table.Any(replicastate.Refused)
 			})
 		}
 		topics.Store(0)
 		waits("all other members must be healthy: node 2 has no broker")
 
-		two.Broker.Set(monitor.BrokerReport{Up: true, Since: time.Now()})
+		two.Broker.Set(announce.BrokerReport{Up: true, Since: time.Now()})
 		waits("t/1 is refused on node 2")
 
 		two.Applier.Edit(func() { clear(two.Applier.Trouble) })

@@ -11,11 +11,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/controller"
-	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
 )
@@ -69,11 +70,11 @@ func moveGroup(r *clustertest.Rig, m *clustertest.Member, group uint32, to int32
 }
 
 // awaitStage waits until a node shows a rebuild at that stage.
-func awaitStage(r *clustertest.Rig, m *clustertest.Member, stage string) monitor.RebuildStatus {
+func awaitStage(r *clustertest.Rig, m *clustertest.Member, stage string) announce.RebuildStatus {
 	r.T.Helper()
-	var found monitor.RebuildStatus
+	var found announce.RebuildStatus
 	r.Reports(m, "stage "+stage, func(s status.Cluster) bool {
-		i := slices.IndexFunc(s.Rebuilds, func(b monitor.RebuildStatus) bool { return b.Stage == stage })
+		i := slices.IndexFunc(s.Rebuilds, func(b announce.RebuildStatus) bool { return b.Stage == stage })
 		if i >= 0 {
 			found = s.Rebuilds[i]
 		}
@@ -201,4 +202,13 @@ func refusedBatchWith(t *testing.T, r *clustertest.Rig, code int16, say map[int3
 func refusedBatch(t *testing.T, r *clustertest.Rig, say map[int32]string) (tp fsm.TP, group uint32, index uint64) {
 	t.Helper()
 	return refusedBatchWith(t, r, 87, say)
+}
+
+// tableWith returns a table in which so many partitions are in a state, and all others are ready.
+func tableWith(state replicastate.State, partitions int) replicastate.Table {
+	states := make(map[fsm.TP]replicastate.State)
+	for n := range int32(partitions) {
+		states[fsm.TP{Topic: 1, Partition: n}] = state
+	}
+	return replicastate.TableOf(replicastate.Ready, states)
 }

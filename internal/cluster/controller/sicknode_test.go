@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/raft/raftnode/diskguard"
 	"lockstep/internal/sys/finding"
@@ -115,7 +115,7 @@ func TestANodeThatKeepsFailingBacksOff(t *testing.T) {
 
 		// A back-off keeps no group from a node that alone can serve it.
 		for _, id := range []int32{2, 3} {
-			r.Members[id].Broker.Set(monitor.BrokerReport{Since: time.Now()})
+			r.Members[id].Broker.Set(announce.BrokerReport{Since: time.Now()})
 		}
 		watch.Pause(t.Context(), 3*time.Second)
 		if s, _ := r.Members[1].Cluster.Published(); !slices.Equal(s.Leaders, []int32{1, 1, 1}) {
@@ -146,7 +146,7 @@ func TestWhichLossesCount(t *testing.T) {
 			t.Errorf("after a transfer and a stop: %v", got)
 		}
 
-		r.Members[2].Broker.Set(monitor.BrokerReport{Since: time.Now()})
+		r.Members[2].Broker.Set(announce.BrokerReport{Since: time.Now()})
 		if got := losses(); !slices.Equal(got, []int{0, 1, 0}) {
 			t.Errorf("after the crash of a broker whose node led several groups: %v", got)
 		}

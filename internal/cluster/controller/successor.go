@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/fitness"
-	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/raft/raftnode"
 )
 
@@ -16,9 +16,9 @@ type succession struct {
 }
 
 // succession lists the other voters that are assigned to the group and not leaving. upSince may be nil.
-func (b *balancer) succession(g *raftnode.Group, announced map[int32]*monitor.Announcement, upSince map[int32]time.Time) succession {
+func (b *balancer) succession(g *raftnode.Group, announced map[int32]*announce.Announcement, upSince map[int32]time.Time) succession {
 	s := succession{own: announced[b.cfg.Self].AsLeader(g)}
-	paces := monitor.Paces(g.Voters(), announced)
+	paces := announce.Paces(g.Voters(), announced)
 	s.own.Commit = paces.AtBest(b.cfg.Self)
 
 	for _, id := range b.onlyPlaced(g.ID, raftnode.Without(b.node.Remaining(g.Voters()), b.cfg.Self)) {
@@ -31,9 +31,9 @@ func (b *balancer) succession(g *raftnode.Group, announced map[int32]*monitor.An
 
 // candidate describes a node as a possible successor, based on the announcements. The peers' view of its back-off counts too,
 // because a node that has just started may not know that it should back off.
-func candidate(id int32, group uint32, announced map[int32]*monitor.Announcement) fitness.Candidate {
+func candidate(id int32, group uint32, announced map[int32]*announce.Announcement) fitness.Candidate {
 	c := fitness.Candidate{ID: id, Node: announced[id].Fitness(), Replica: announced[id].Replica(group)}
-	c.Replica.BackingOff = c.Replica.BackingOff || monitor.LossesOf(id, announced).BackoffSeconds > 0
+	c.Replica.BackingOff = c.Replica.BackingOff || announce.LossesOf(id, announced).BackoffSeconds > 0
 	return c
 }
 
@@ -49,6 +49,6 @@ func (s succession) among(keep func(id int32) bool) succession {
 }
 
 // bestFollower returns the best successor for a leader that must step down, 0 if there is none. It is safe for concurrent use.
-func (b *balancer) bestFollower(g *raftnode.Group, announced map[int32]*monitor.Announcement) int32 {
+func (b *balancer) bestFollower(g *raftnode.Group, announced map[int32]*announce.Announcement) int32 {
 	return b.succession(g, announced, nil).best(fitness.Leave)
 }

@@ -9,9 +9,11 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -61,8 +63,8 @@ func TestRemovalIsTakenBack(t *testing.T) {
 		one, three := r.Members[1], r.Members[3].Applier
 		// No other node is healthy, so node 3 cannot hand over.
 		for id := int32(1); id <= 2; id++ {
-			r.Members[id].Broker.Set(monitor.BrokerReport{Since: time.Now()})
-			r.Sees(r.Members[3], "a broker that is down", func(*monitor.Published) bool {
+			r.Members[id].Broker.Set(announce.BrokerReport{Since: time.Now()})
+			r.Sees(r.Members[3], "a broker that is down", func(*clientview.Published) bool {
 				announced := r.Members[3].Cluster.Announcements()
 				return announced[id] != nil && !announced[id].Broker.Up
 			})
@@ -71,13 +73,13 @@ func TestRemovalIsTakenBack(t *testing.T) {
 		in := func(s raftnode.Server) bool { return s.Node == 3 }
 		r.Until("group 1 gives node 3 up", func() bool { return !slices.ContainsFunc(r.Members[2].Node.Group(1).Servers(), in) })
 		three.Edit(func() {
-			three.Trouble[1] = []apply.PartitionStatus{{Topic: "t", State: string(apply.StateConnecting)}}
+			three.Trouble[1] = []apply.PartitionStatus{{Topic: "t", State: replicastate.Connecting}}
 		})
 		if err := one.Cluster.AddNode(r.Ctx(), 3, ""); err != nil {
 			t.Fatal(err)
 		}
 		r.Until("node 3 learns", func() bool { return len(awaitMember(r, one, 3, "joining").Learns) > 0 })
-		r.Sees(one, "node 3, which leads", func(s *monitor.Published) bool { return len(s.View.Nodes) == 3 && s.Leaders[2] == 3 })
+		r.Sees(one, "node 3, which leads", func(s *clientview.Published) bool { return len(s.View.Nodes) == 3 && s.Leaders[2] == 3 })
 		three.Edit(func() { delete(three.Trouble, 1) })
 		awaitVotes(r, one, 3)
 	})

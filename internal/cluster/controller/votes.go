@@ -6,8 +6,8 @@ import (
 	"sync"
 
 	"lockstep/fsm"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/fitness"
-	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/sys/quorum"
 )
@@ -100,7 +100,7 @@ func (m *memberReconciler) checkRemove(g *raftnode.Group, servers []raftnode.Ser
 
 // checkCatalogLast keeps a leaving node in the catalog's group until all other groups have removed it. Without the catalog the
 // node would not learn that it has to transfer the groups that it leads.
-func (m *memberReconciler) checkCatalogLast(g *raftnode.Group, id int32, announced map[int32]*monitor.Announcement) error {
+func (m *memberReconciler) checkCatalogLast(g *raftnode.Group, id int32, announced map[int32]*announce.Announcement) error {
 	if _, nodes := m.node.CatalogNodes(); g.ID != fsm.CatalogGroup || nodes[id] == nil || nodes[id].State != fsm.NodeLeaving {
 		return nil
 	}
@@ -108,7 +108,7 @@ func (m *memberReconciler) checkCatalogLast(g *raftnode.Group, id int32, announc
 		if other.ID == fsm.CatalogGroup {
 			continue
 		}
-		_, report := monitor.AnnouncedLeader(other.ID, announced)
+		_, report := announce.AnnouncedLeader(other.ID, announced)
 		if report == nil {
 			return fmt.Errorf("remove node %d: no node announces that it leads Raft group %d, which may still have it", id, other.ID)
 		}
@@ -140,8 +140,8 @@ func (m *memberReconciler) checkPromotion(g *raftnode.Group, n *fsm.CatalogNode)
 }
 
 // checkHealthyVoter fails unless a node and its broker are up. Announcements from the node's previous incarnation do not count.
-func checkHealthyVoter(n *fsm.CatalogNode, a *monitor.Announcement) error {
-	if !monitor.CanVote(a) || !n.Witness && !monitor.HasBroker(a) || a.Incarnation != n.Incarnation {
+func checkHealthyVoter(n *fsm.CatalogNode, a *announce.Announcement) error {
+	if !announce.CanVote(a) || !n.Witness && !announce.HasBroker(a) || a.Incarnation != n.Incarnation {
 		return fmt.Errorf("let node %d vote: the node or its broker is not healthy", n.ID)
 	}
 	return nil

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/fitness"
-	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/sys/watch"
 )
@@ -44,9 +44,9 @@ func (b *balancer) witnessTransferLoop(ctx context.Context, g *raftnode.Group) {
 }
 
 // successor picks the node of ids that a witness transfers a group to, 0 if none can lead it.
-func successor(group uint32, ids, remaining []int32, drained func(int32) bool, announced map[int32]*monitor.Announcement) int32 {
+func successor(group uint32, ids, remaining []int32, drained func(int32) bool, announced map[int32]*announce.Announcement) int32 {
 	var s succession
-	paces := monitor.Paces(remaining, announced)
+	paces := announce.Paces(remaining, announced)
 	for _, id := range ids {
 		c := candidate(id, group, announced)
 		c.Leaving, c.Drained, c.Commit = !slices.Contains(remaining, id), drained(id), paces.AtWorst(id, 0)

@@ -11,11 +11,13 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
+	"lockstep/internal/cluster/announce"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/cluster/controller"
-	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -39,7 +41,7 @@ func TestWitnessWinsAndHandsOver(t *testing.T) {
 		r.Stop(1)
 		r.Start(2)
 		two := r.Members[2]
-		r.Sees(two, "itself as every leader", func(s *monitor.Published) bool {
+		r.Sees(two, "itself as every leader", func(s *clientview.Published) bool {
 			return slices.Equal(s.Leaders, []int32{2, 2, 2}) && clustertest.Leads(s, "t", 0) == 2
 		})
 		r.HoldsPartition(two, group, fsm.TP{Topic: topic.ID}, "the record", func(p *fsm.Partition) bool { return p.NextOffset == 1 })
@@ -55,7 +57,7 @@ func TestWitnessIsGivenNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.Witnessed(t, nil)
 		one := r.Members[1].Cluster
-		r.Sees(r.Members[1], "the preferred leaders", func(s *monitor.Published) bool { return slices.Equal(s.Leaders, []int32{1, 2, 1}) })
+		r.Sees(r.Members[1], "the preferred leaders", func(s *clientview.Published) bool { return slices.Equal(s.Leaders, []int32{1, 2, 1}) })
 		g := r.Members[1].Node.Group(2)
 		var before *raftnode.Leadership
 		r.Until("a transfer away from the preferred leader", func() bool {
@@ -77,7 +79,7 @@ func TestWitnessIsGivenNothing(t *testing.T) {
 		// A leader whose broker is down keeps its groups, if only the witness is left.
 		r.Stop(2)
 		r.Until("the end of node 2's announcement", func() bool { return one.Announcements()[2] == nil })
-		r.Members[1].Broker.Set(monitor.BrokerReport{})
+		r.Members[1].Broker.Set(announce.BrokerReport{})
 		for _, g := range r.Members[1].Node.Groups() {
 			if to, why := one.TransferTarget(g, &raftnode.Leadership{}, map[int32]time.Time{3: {}}); to != 0 {
 				t.Errorf("group %d is to go to node %d: %s", g.ID, to, why)
@@ -88,14 +90,14 @@ func TestWitnessIsGivenNothing(t *testing.T) {
 
 func TestSuccessorOfAWitness(t *testing.T) {
 	t.Parallel()
-	node := func(role string, up bool, incomplete int, index uint64) *monitor.Announcement {
-		return &monitor.Announcement{Broker: monitor.BrokerReport{Up: up}, Groups: []monitor.GroupReport{{Role: role, Incomplete: incomplete, BrokerIndex: index}}}
+	node := func(role string, up bool, incomplete int, index uint64) *announce.Announcement {
+		return &announce.Announcement{Broker: announce.BrokerReport{Up: up}, Groups: []announce.GroupReport{{Role: role, Table: tableWith(replicastate.Copying, incomplete), BrokerIndex: index}}}
 	}
 	stopping := node("follower", true, 0, 9)
 	stopping.Stopping = true
 	both := []int32{1, 2}
 	for name, c := range map[string]struct {
-		one, two  *monitor.Announcement
+		one, two  *announce.Announcement
 		remaining []int32
 		want      int32
 	}{
@@ -107,7 +109,7 @@ func TestSuccessorOfAWitness(t *testing.T) {
 		"one whose broker is down":   {nil, node("follower", false, 0, 5), both, 2},
 		"none that stops or is away": {stopping, nil, both, 0},
 	} {
-		if got := controller.Successor(0, both, c.remaining, func(int32) bool { return false }, map[int32]*monitor.Announcement{1: c.one, 2: c.two}); got != c.want {
+		if got := controller.Successor(0, both, c.remaining, func(int32) bool { return false }, map[int32]*announce.Announcement{1: c.one, 2: c.two}); got != c.want {
 			t.Errorf("%s: node %d, want %d", name, got, c.want)
 		}
 	}
@@ -142,9 +144,9 @@ func TestReplaceBesideAWitness(t *testing.T) {
 				return err != nil && strings.Contains(err.Error(), words)
 			})
 		}
-		two.Broker.Set(monitor.BrokerReport{})
+		two.Broker.Set(announce.BrokerReport{})
 		refused(1, "node 2 has no broker")
-		two.Broker.Set(monitor.BrokerReport{Up: true, Since: time.Now()})
+		two.Broker.Set(announce.BrokerReport{Up: true, Since: time.Now()})
 		replace(r, two, 1)
 		r.Stop(3)
 		refused(1, "node 3 is unreachable")
@@ -179,7 +181,7 @@ func TestReplaceTheWitness(t *testing.T) {
 		}
 		r.Witness = 0
 		replace(r, one, 3)
-		r.Sees(one, "three brokers that lead", func(s *monitor.Published) bool {
+		r.Sees(one, "three brokers that lead", func(s *clientview.Published) bool {
 			return len(s.View.Nodes) == 3 && !s.View.Witness && slices.Equal(s.Leaders, []int32{1, 2, 3})
 		})
 	})
@@ -193,7 +195,7 @@ func TestRebuildBesideAWitness(t *testing.T) {
 		one, two := r.Members[1], r.Members[2]
 		topic := r.Create(one, "t", 3).ID
 		one.Applier.Edit(func() { one.Applier.Proofs = proofsOf(0, 0) })
-		quarantined := []apply.PartitionStatus{{Topic: "t", TopicID: topic, State: string(apply.StateQuarantined)}}
+		quarantined := []apply.PartitionStatus{{Topic: "t", TopicID: topic, State: replicastate.Quarantined}}
 		two.Applier.Edit(func() {
 			two.Applier.Damage, two.Applier.Trouble[0] = []apply.Damage{{Topic: topic, Name: "t", Partitions: quarantined}}, quarantined
 		})

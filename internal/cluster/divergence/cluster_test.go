@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/sys/finding"
@@ -34,7 +34,7 @@ func newCluster(t *testing.T) cluster {
 	r := clustertest.NewLinked(t, nil)
 	r.EditNode = func(cfg *raftnode.Config) { cfg.Retention.LogRetainBytes = 1 }
 	r.Start(1, 2, 3)
-	r.Sees(r.Members[1], "the usual leaders", func(p *monitor.Published) bool { return slices.Equal(p.Leaders, []int32{1, 2, 3}) })
+	r.Sees(r.Members[1], "the usual leaders", func(p *clientview.Published) bool { return slices.Equal(p.Leaders, []int32{1, 2, 3}) })
 
 	c := cluster{r, r.Create(r.Members[1], "t", clustertest.Groups)}
 	c.awaitHealth()
@@ -45,7 +45,7 @@ func newCluster(t *testing.T) cluster {
 func (c cluster) write(value string) {
 	c.T.Helper()
 	leader := c.LeaderOf(group)
-	c.Sees(leader, "its own leadership", func(p *monitor.Published) bool { return clustertest.Leads(p, "t", group) == leader.ID })
+	c.Sees(leader, "its own leadership", func(p *clientview.Published) bool { return clustertest.Leads(p, "t", group) == leader.ID })
 	if got := c.Produce(leader, c.topic, partition.Partition, clustertest.Batch(-1, -1, value)); got.Code != 0 {
 		c.T.Fatalf("write %q: %+v", value, got)
 	}
@@ -171,7 +171,7 @@ func TestWronglyDeletedTopicComesBack(t *testing.T) {
 			s.Catalog.PutTopic(&deleted)
 			s.Catalog.Version++
 		})
-		c.Sees(c.Members[3], "no topic", func(p *monitor.Published) bool { return p.View.Topics.Named("t") == nil })
+		c.Sees(c.Members[3], "no topic", func(p *clientview.Published) bool { return p.View.Topics.Named("t") == nil })
 
 		c.awaitSuspension(3, fsm.CatalogGroup)
 		for _, g := range c.Members[3].Node.Groups() {
@@ -180,7 +180,7 @@ func TestWronglyDeletedTopicComesBack(t *testing.T) {
 			}
 		}
 		c.awaitRepair(3, fsm.CatalogGroup)
-		c.Sees(c.Members[3], "the topic", func(p *monitor.Published) bool { return p.View.Topics.Named("t") != nil })
+		c.Sees(c.Members[3], "the topic", func(p *clientview.Published) bool { return p.View.Topics.Named("t") != nil })
 		c.awaitHealth()
 	})
 }

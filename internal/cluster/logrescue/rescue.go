@@ -25,6 +25,8 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/cluster/announce"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/saved"
@@ -48,21 +50,22 @@ type Rescuer struct {
 	Self    int32
 	Local   *Server
 	Monitor *monitor.Monitor
+	Views   *clientview.Publisher
 	Store   *saved.Store
 
 	saving sync.Mutex // a Server keeps one stream for each node
 }
 
 // Save finds the lost records in the Raft logs of the running nodes, and writes them to the store.
-func (r *Rescuer) Save(ctx context.Context, losses []monitor.LastReplica) (report Report, err error) {
+func (r *Rescuer) Save(ctx context.Context, losses []announce.LastReplica) (report Report, err error) {
 	if !r.saving.TryLock() {
 		return report, errors.New("another lockstep accept-loss is reading the Raft logs: wait until it has ended")
 	}
 	defer r.saving.Unlock()
 
-	byGroup := make(map[*raftnode.Group][]monitor.LastReplica)
+	byGroup := make(map[*raftnode.Group][]announce.LastReplica)
 	for _, l := range losses {
-		g := r.Monitor.GroupOf(l.TP.Topic, l.TP.Partition)
+		g := r.Views.GroupOf(l.TP.Topic, l.TP.Partition)
 		if g == nil {
 			return report, fmt.Errorf("topic %s was deleted", l.Topic)
 		}
@@ -86,9 +89,9 @@ func (r *Rescuer) Save(ctx context.Context, losses []monitor.LastReplica) (repor
 	return report, nil
 }
 
-func (r *Rescuer) saveGroup(ctx context.Context, g *raftnode.Group, losses []monitor.LastReplica, report *Report) error {
+func (r *Rescuer) saveGroup(ctx context.Context, g *raftnode.Group, losses []announce.LastReplica, report *Report) error {
 	q := request{Group: g.ID, Applied: g.Log().Applied().Get()}
-	bySource := make(map[int32][]monitor.LastReplica)
+	bySource := make(map[int32][]announce.LastReplica)
 	for _, l := range losses { // one by one, because a spool has only some partitions
 		source, err := r.longestLog(ctx, g, request{Group: q.Group, Applied: q.Applied, Losses: []fsm.Loss{l.Loss}})
 		if err != nil {
@@ -107,7 +110,7 @@ func (r *Rescuer) saveGroup(ctx context.Context, g *raftnode.Group, losses []mon
 	return nil
 }
 
-func (r *Rescuer) saveFrom(ctx context.Context, source int32, q request, losses []monitor.LastReplica, report *Report) error {
+func (r *Rescuer) saveFrom(ctx context.Context, source int32, q request, losses []announce.LastReplica, report *Report) error {
 	collector := r.Store.Collect()
 	defer collector.Close()
 	for _, l := range losses {
@@ -158,7 +161,7 @@ func (r *Rescuer) longestLog(ctx context.Context, g *raftnode.Group, q request) 
 
 	known, voters := r.Monitor.Known(), g.Voters()
 	others := slices.DeleteFunc(slices.Sorted(maps.Keys(known)), func(id int32) bool {
-		return id == r.Self || !slices.Contains(voters, id) || known[id].Groups[g.ID].Role == monitor.RoleAway
+		return id == r.Self || !slices.Contains(voters, id) || known[id].Groups[g.ID].Role == announce.RoleAway
 	})
 
 	var lowest uint64

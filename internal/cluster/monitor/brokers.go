@@ -17,16 +17,6 @@ func (m *Monitor) BrokerAPIs() [][][3]int16 {
 	return out
 }
 
-// metadataVersion returns the lowest metadata.version among the brokers, 0 if none reports one.
-func metadataVersion(announced map[int32]*Announcement) (lowest int16) {
-	for _, a := range announced {
-		if v := a.Broker.MetadataVersion; v > 0 && (lowest == 0 || v < lowest) {
-			lowest = v
-		}
-	}
-	return lowest
-}
-
 // Authorizers reports whether any live peer's broker has an ACL authorizer, and whether any has none.
 func (m *Monitor) Authorizers() (with, without bool) {
 	for id, a := range m.Announcements() {
@@ -49,7 +39,7 @@ func (m *Monitor) MayPromise(g *raftnode.Group) bool {
 		if a := latest[s.Node]; a == nil || !a.Broker.ApacheKafka {
 			return false
 		}
-		if a := live[s.Node]; a != nil && s.Node != m.cfg.Self && !m.Gone(s.Node) && a.Broker.Up && a.Groups[g.ID].Incomplete == 0 {
+		if a := live[s.Node]; a != nil && s.Node != m.cfg.Self && !m.Gone(s.Node) && a.Broker.Up && a.Groups[g.ID].Table.Damaged() == 0 {
 			hasSecond = hasSecond || slices.Contains(g.Voters(), s.Node)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/sys/progress"
 )
 
@@ -23,7 +24,7 @@ type catchUpPace struct{ samples progress.Samples }
 // until its turn comes. The sum is 0 if the broker has all entries up to due. It is also 0 during a copy, whose duration cannot be
 // estimated from entries.
 func lagSum(st *apply.GroupStatus, applied, due uint64) uint64 {
-	copying := func(p apply.PartitionStatus) bool { return apply.State(p.State) == apply.StateCopying }
+	copying := func(p apply.PartitionStatus) bool { return p.State == replicastate.Copying }
 	if st.BrokerApplied >= due || slices.ContainsFunc(st.Offline, copying) {
 		return 0
 	}
@@ -51,12 +52,4 @@ func (p *catchUpPace) secondsLeft(now time.Time, lag uint64) float64 {
 
 	left, _ := progress.Left(now.Sub(first.At), float64(first.Value-int64(lag)), float64(lag))
 	return math.Ceil(left.Seconds())
-}
-
-// TimeLeft returns CatchUpSeconds as the end of a sentence, empty if it is not known.
-func (r LagReport) TimeLeft() string {
-	if r.CatchUpSeconds <= 0 {
-		return ""
-	}
-	return ", " + progress.TimeLeft(r.CatchUpSeconds)
 }

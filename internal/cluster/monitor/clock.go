@@ -5,29 +5,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/fitness"
 	"lockstep/internal/sys/finding"
 )
-
-// ClockReport is a node's report on its wall clock.
-type ClockReport struct {
-	WallMs int64 `json:"wall_ms"`
-	// OffsetSeconds is the node's estimate of how far its clock is ahead of the majority's. If the clocks have never agreed,
-	// it is the spread between them.
-	OffsetSeconds float64 `json:"offset_seconds,omitempty"`
-	// Wrong is set if the offset exceeds fitness.MaxClockOff.
-	Wrong bool `json:"wrong,omitempty"`
-	// Confirmed: see fitness.Reading.Confirmed.
-	Confirmed bool `json:"confirmed,omitempty"`
-}
-
-// Off returns the offset of a clock that is wrong, else 0.
-func (r ClockReport) Off() time.Duration {
-	if !r.Wrong {
-		return 0
-	}
-	return seconds(r.OffsetSeconds)
-}
 
 // clocks holds the verdict on the local wall clock.
 type clocks struct {
@@ -48,7 +29,7 @@ func (m *Monitor) judgeClock() (judged fitness.Clock, wallMs int64) {
 		case id == m.cfg.Self:
 			readings = append(readings, fitness.Reading{WallMs: wallMs})
 		case a != nil && a.Clock.WallMs != 0:
-			readings = append(readings, fitness.Reading{WallMs: a.Clock.WallMs + now.Sub(a.receivedAt).Milliseconds(), Confirmed: a.Clock.Confirmed})
+			readings = append(readings, fitness.Reading{WallMs: a.Clock.WallMs + now.Sub(a.Receipt.At).Milliseconds(), Confirmed: a.Clock.Confirmed})
 		}
 	}
 	before := m.clocks.judged.Load()
@@ -63,9 +44,9 @@ func (m *Monitor) judgeClock() (judged fitness.Clock, wallMs int64) {
 }
 
 // addClock adds the clock report to this node's announcement.
-func (m *Monitor) addClock(a *Announcement) {
+func (m *Monitor) addClock(a *announce.Announcement) {
 	judged, wallMs := m.judgeClock()
-	a.Clock = ClockReport{WallMs: wallMs, OffsetSeconds: judged.Offset.Seconds(), Wrong: judged.Wrong(), Confirmed: judged.Confirmed}
+	a.Clock = announce.ClockReport{WallMs: wallMs, OffsetSeconds: judged.Offset.Seconds(), Wrong: judged.Wrong(), Confirmed: judged.Confirmed}
 	if !judged.Agreed && !judged.Confirmed && !judged.Wrong() && judged.Spread > fitness.MaxClockOff {
 		a.Clock.OffsetSeconds = judged.Spread.Seconds() // it is unknown which clock is wrong
 	}

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/testkit/clustertest"
 )
@@ -36,7 +36,7 @@ func TestANodeWhoseClockIsOff(t *testing.T) {
 		r, off := wrongClockOf(t, 2)
 		one, two := r.Members[1], r.Members[2]
 		for words, by := range map[string]time.Duration{"365 days ahead": year, "365 days behind": -year} {
-			r.Sees(one, "node 2 leads its group", func(s *monitor.Published) bool { return s.Leaders[1] == 2 })
+			r.Sees(one, "node 2 leads its group", func(s *clientview.Published) bool { return s.Leaders[1] == 2 })
 			off.Store(int64(by))
 			if ms, known := two.Cluster.DeleteByMs(); known && ms > time.Now().UnixMilli() {
 				t.Errorf("%s: it deletes by %s", words, time.UnixMilli(ms))

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/raft/raftnode/diskguard"
 )
 
@@ -13,9 +14,9 @@ type diskRun struct {
 	now time.Time
 }
 
-func (r *diskRun) run(d time.Duration, p diskguard.Pace) (last *SyncReport) {
-	for since := announceEvery; since <= d; since += announceEvery {
-		r.now = r.now.Add(announceEvery)
+func (r *diskRun) run(d time.Duration, p diskguard.Pace) (last *announce.SyncReport) {
+	for since := announce.Interval; since <= d; since += announce.Interval {
+		r.now = r.now.Add(announce.Interval)
 		sample := p
 		if p.Waiting > 0 {
 			sample.Waiting += since
@@ -57,7 +58,7 @@ func TestWhenADiskStalls(t *testing.T) {
 	r := diskRun{now: time.Now()}
 	r.run(time.Minute, fastDisk)
 	r.now = r.now.Add(5 * time.Second)
-	if got := r.run(announceEvery, diskguard.Pace{Waiting: 5 * time.Second}); got.StallSeconds != 0 {
+	if got := r.run(announce.Interval, diskguard.Pace{Waiting: 5 * time.Second}); got.StallSeconds != 0 {
 		t.Errorf("a suspended process: %+v", got)
 	}
 
@@ -82,7 +83,7 @@ func TestARoundTripIsTheDistance(t *testing.T) {
 	var trips roundTrips
 	now := time.Now()
 	calls := func(d, took time.Duration) map[int32]float64 {
-		for end := now.Add(d); now.Before(end); now = now.Add(announceEvery) {
+		for end := now.Add(d); now.Before(end); now = now.Add(announce.Interval) {
 			trips.note(2, now, took)
 		}
 		return trips.shortest(now)
@@ -100,19 +101,5 @@ func TestARoundTripIsTheDistance(t *testing.T) {
 	}
 	if got := trips.shortest(now.Add(time.Minute)); len(got) > 0 {
 		t.Errorf("a peer that is gone: %v", got)
-	}
-}
-
-func TestLimitsFollowTheDisks(t *testing.T) {
-	disks := func(a, b, c float64) map[int32]*Announcement {
-		return map[int32]*Announcement{1: {Sync: &SyncReport{UsualSeconds: a}}, 2: {Sync: &SyncReport{UsualSeconds: b}}, 3: {Sync: &SyncReport{UsualSeconds: c}}, 4: {}}
-	}
-	for _, c := range []struct {
-		announced     map[int32]*Announcement
-		deadline, lag time.Duration
-	}{{nil, 0, 1}, {disks(0, 0, 1), 8, 1}, {disks(1, 0, 1), 8, 3}, {disks(-5, 1e300, 0), 80, 1}} {
-		if deadline, lag := DiskAllowance(c.announced), raftLagAllowed(c.announced); deadline != c.deadline*time.Second || lag != c.lag*time.Second {
-			t.Errorf("%s and %s, want %d s and %d s", deadline, lag, c.deadline, c.lag)
-		}
 	}
 }

@@ -1,40 +1,11 @@
 package monitor
 
-import "lockstep/internal/cluster/diskspace"
+import (
+	"time"
 
-// disksFull reports whether at least half of a Raft group's running brokers are low on space; one of three does not block
-// producers. A broker that reports no disk usage counts as having room. Learners are ignored.
-func disksFull(group uint32, announced map[int32]*Announcement) bool {
-	var leader GroupReport
-	for _, a := range announced {
-		if g := &a.Groups[group]; len(g.Servers) > 0 && g.Term >= leader.Term {
-			leader = *g
-		}
-	}
-	running, low := 0, 0
-	for id, a := range announced {
-		if !a.Broker.Up || a.Groups[group].Role == RoleAway || leader.Servers != nil && !leader.Servers[id] {
-			continue
-		}
-		running++
-		if a.Disk != nil && a.Disk.Low {
-			low++
-		}
-	}
-	return low > 0 && 2*low >= running
-}
-
-// DisksFull reports whether any Raft group refuses records because its disks are full.
-func DisksFull(announced map[int32]*Announcement) bool {
-	for _, a := range announced {
-		for _, g := range a.Groups {
-			if disksFull(g.Group, announced) {
-				return true
-			}
-		}
-	}
-	return false
-}
+	"lockstep/internal/cluster/announce"
+	"lockstep/internal/cluster/diskspace"
+)
 
 // Disks returns the reports of the nodes that know their free space. Any goroutine.
 func (m *Monitor) Disks() map[int32]*diskspace.Report {
@@ -55,4 +26,14 @@ func (m *Monitor) PendingBytes() (n int64) {
 		}
 	}
 	return n
+}
+
+// DisksLast reports whether the disks of all running brokers are known to stay above their reserve for that long. Any goroutine.
+func (m *Monitor) DisksLast(d time.Duration) bool {
+	for _, a := range m.Announcements() {
+		if announce.HasBroker(a) && !a.DiskLasts(d) {
+			return false
+		}
+	}
+	return true
 }

@@ -1,56 +1,15 @@
 package monitor
 
-import (
-	"net/netip"
-	"slices"
-)
-
-// FloatingReport is the state of the floating addresses (virtual IPs) on a node's machine.
-type FloatingReport struct {
-	Addresses []FloatingAddress `json:"addresses"`
-	// HardwareAddrs are the machine's MAC addresses, separated by spaces. Peers use them to tell the ARP responses of a member from
-	// those of an unknown machine.
-	HardwareAddrs string `json:"hardware_addrs,omitempty"`
-}
-
-// FloatingAddress is the state of one floating address on the reporting node's machine.
-type FloatingAddress struct {
-	Node       int32      `json:"node"` // the node that owns the address
-	Address    netip.Addr `json:"address"`
-	Held       bool       `json:"held,omitempty"`
-	CanStandIn bool       `json:"offered,omitempty"` // the reporting node could take the address over
-	// ForeignMAC is the MAC address of a machine that has used the address, and that the reporting node does not know as a member.
-	ForeignMAC string `json:"stranger,omitempty"`
-}
-
-// Entry returns the entry of an address, which is zero if there is none. r may be nil.
-func (r *FloatingReport) Entry(addr netip.Addr) FloatingAddress {
-	if r != nil {
-		for _, a := range r.Addresses {
-			if a.Address == addr {
-				return a
-			}
-		}
-	}
-	return FloatingAddress{}
-}
-
-// MissingAddress reports whether the node's machine does not hold its floating address, so that clients cannot reach it.
-func (a *Announcement) MissingAddress() bool {
-	return a.Floating != nil && slices.ContainsFunc(a.Floating.Addresses, func(f FloatingAddress) bool { return f.Node == a.Node && !f.Held })
-}
+import "lockstep/internal/cluster/announce"
 
 // FloatingReports returns the reports of the other nodes that are known to be running. Any goroutine.
-func (m *Monitor) FloatingReports() map[int32]*FloatingReport {
+func (m *Monitor) FloatingReports() map[int32]*announce.FloatingReport {
 	known := m.Known()
-	reports := make(map[int32]*FloatingReport)
+	reports := make(map[int32]*announce.FloatingReport)
 	for id, a := range known {
-		if id != m.cfg.Self && a.Floating != nil && !m.Gone(id) && !replaced(a, known) {
+		if id != m.cfg.Self && a.Floating != nil && !m.Gone(id) && !announce.Replaced(a, known) {
 			reports[id] = a.Floating
 		}
 	}
 	return reports
 }
-
-// BrokerServes reports whether the local broker can serve clients. Any goroutine.
-func (m *Monitor) BrokerServes() bool { return m.ownBroker().servesClients() }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/raft/raftnode"
 )
 
@@ -15,28 +16,6 @@ import (
 // growthWindow is the time over which the growth of a log is averaged.
 const growthWindow = time.Minute
 
-// FloorReport is a node's report on the floor of a Raft group. Only clusters with a witness have one.
-type FloorReport struct {
-	// Checkpoint and OwnLimitBytes are the node's own.
-	Checkpoint    uint64 `json:"checkpoint"`
-	OwnLimitBytes int64  `json:"own_limit_bytes"`
-
-	// Checkpoints lists the nodes that hold back trimming. Index is the lowest checkpoint, and WaitsFor its node.
-	Checkpoints map[int32]uint64 `json:"checkpoints,omitempty"`
-	Index       uint64           `json:"index"`
-	WaitsFor    int32            `json:"waits_for,omitempty"`
-
-	RetainedBytes int64 `json:"held_bytes"`  // log bytes that cannot be trimmed yet
-	LimitBytes    int64 `json:"limit_bytes"` // the smallest limit among the voters
-	Full          bool  `json:"full,omitempty"`
-	// SecondsLeft is the time until the log is full, if the floor stays and the log grows as in the
-	// last minute; -1 if it did not grow.
-	SecondsLeft float64 `json:"seconds_left"`
-}
-
-// IsWitness says whether the node has no broker by design. a may be nil.
-func (a *Announcement) IsWitness() bool { return a != nil && a.Broker.Witness }
-
 // moveFloors passes the announced checkpoints to the Raft groups. Expired announcements count too, because a checkpoint never
 // moves back.
 func (m *Monitor) moveFloors() {
@@ -45,7 +24,7 @@ func (m *Monitor) moveFloors() {
 		return
 	}
 	last := m.store.lastKnown()
-	_, leader := AnnouncedLeader(fsm.CatalogGroup, m.Known())
+	_, leader := announce.AnnouncedLeader(fsm.CatalogGroup, m.Known())
 	current := leader != nil && m.node.Catalog().Log().Applied().Get() >= leader.AppliedIndex
 	for _, g := range groups {
 		reported, limit := make(map[int32]uint64), g.OwnLogLimit()
@@ -70,27 +49,27 @@ func (m *Monitor) moveFloors() {
 }
 
 // ownFloor returns this node's report on the floor of a group, nil if there is none.
-func (m *Monitor) ownFloor(g *raftnode.Group) *FloorReport {
+func (m *Monitor) ownFloor(g *raftnode.Group) *announce.FloorReport {
 	f := g.Floor()
 	if f == nil {
 		return nil
 	}
 	log := g.LogStatus()
-	rep := &FloorReport{Checkpoint: log.CheckpointIndex, OwnLimitBytes: g.OwnLogLimit(), Checkpoints: f.Checkpoints, Index: f.Index(),
+	rep := &announce.FloorReport{Checkpoint: log.CheckpointIndex, OwnLimitBytes: g.OwnLogLimit(), Checkpoints: f.Checkpoints, Index: f.Index(),
 		RetainedBytes: log.RetainedBytes, LimitBytes: log.LimitBytes, Full: log.Throttled}
 	announced := m.Known()
 	for _, id := range slices.Sorted(maps.Keys(f.Checkpoints)) {
 		// If two nodes are at the floor, blame the one whose broker is down: it will not advance.
-		if f.Checkpoints[id] == rep.Index && (rep.WaitsFor == 0 || HasBroker(announced[rep.WaitsFor]) && !HasBroker(announced[id])) {
+		if f.Checkpoints[id] == rep.Index && (rep.WaitsFor == 0 || announce.HasBroker(announced[rep.WaitsFor]) && !announce.HasBroker(announced[id])) {
 			rep.WaitsFor = id
 		}
 	}
 	after, span := m.own.paces[g.ID].logEnds.growth(time.Now(), log.LastIndex)
-	rep.SecondsLeft = rep.secondsLeft(float64(g.LogBytes(after, log.LastIndex)) / span.Seconds())
+	rep.SecondsLeft = secondsUntilFull(rep, float64(g.LogBytes(after, log.LastIndex))/span.Seconds())
 	return rep
 }
 
-func (f *FloorReport) secondsLeft(bytesPerSecond float64) float64 {
+func secondsUntilFull(f *announce.FloorReport, bytesPerSecond float64) float64 {
 	switch {
 	case f.Full:
 		return 0

@@ -9,7 +9,8 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
@@ -34,11 +35,11 @@ func newFullFollower(t *testing.T) *fullFollower {
 	f.LogLimit = roomLimit * clustertest.Groups
 	f.Start(2)
 	f.LogLimit = 0
-	f.Sees(f.Members[1], "three nodes", func(s *monitor.Published) bool {
+	f.Sees(f.Members[1], "three nodes", func(s *clientview.Published) bool {
 		return s.View.CatalogReady && len(s.View.Nodes) == 3 && slices.Equal(s.Leaders, []int32{1, 2, 3})
 	})
 	f.topic = f.Create(f.Members[1], "t", 1)
-	f.Members[2].Broker.Set(monitor.BrokerReport{Since: time.Now(), Error: "connection refused"})
+	f.Members[2].Broker.Set(announce.BrokerReport{Since: time.Now(), Error: "connection refused"})
 	return f
 }
 

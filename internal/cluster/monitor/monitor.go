@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/fitness"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/raft/raftnode/diskguard"
@@ -25,48 +26,37 @@ import (
 )
 
 type Config struct {
-	Self      int32
-	ClusterID string
-	Version   string
+	Self    int32
+	Version string
 
 	// Broker reports on the local broker. Any goroutine.
-	Broker func() BrokerReport
+	Broker func() announce.BrokerReport
 	// BrokerChanged returns a channel that is closed at the next change of the report.
 	BrokerChanged func() <-chan struct{}
 
 	// Recovery reports on logs, copies and damage; nil: there is no such report. It is called
 	// four times a second, from one goroutine.
-	Recovery func() RecoveryReport
+	Recovery func() announce.RecoveryReport
 
 	// Findings are for status. They are called for each announcement, and must not block.
 	Findings []func() []finding.Finding
 
 	// Reports adds the disk and backup reports to each announcement. It may be nil.
-	Reports func(*Announcement)
+	Reports func(*announce.Announcement)
 
 	// RetentionSettings (retention of offsets and transactional ids) and Settings are sent to the peers.
-	RetentionSettings RetentionSettings
+	RetentionSettings announce.RetentionSettings
 	Settings          string
 
 	// OffsetsRetention returns RetentionSettings.Offsets, which may follow the brokers. It returns 0 while that is unknown.
 	OffsetsRetention func() time.Duration
-
-	// ListsTopics says that a new cluster lists the topics that its brokers had before Lockstep.
-	ListsTopics bool
-
-	// Lease is raft.leader_lease_timeout. If this process was suspended for half of it, its leaderships must be
-	// confirmed before it serves them.
-	Lease time.Duration
-
-	// UnreachableAfter is how long a node's broker may be down before Metadata omits the node.
-	UnreachableAfter time.Duration
 
 	// RebalanceDelay is raft.leader_rebalance_delay. A short one shortens the back-offs.
 	RebalanceDelay time.Duration
 
 	Logger hclog.Logger
 
-	Clock         func() time.Time      // nil: the wall clock; tests suspend the process with it, or set its clock wrong
+	Clock         func() time.Time      // nil: the wall clock; tests set it wrong
 	DiskPace      func() diskguard.Pace // nil: the node's; tests slow its disk down with it
 	UnknownLevels int                   // tests of mixed builds: how many of the newest feature levels this node does not announce
 }
@@ -75,39 +65,32 @@ type Config struct {
 type Applier interface {
 	Ready(tp fsm.TP, required int64) bool
 	WhenVisible(tp fsm.TP, end int64, fn func(error))
-	NoteFollowerRead(tp fsm.TP)
 	NoteLeaderApplied(group uint32, applied uint64)
 	Status(group uint32) apply.GroupStatus
-	Missing(group uint32, due uint64) (partitions []fsm.TP, all bool)
+	Unsettled(group uint32) (partitions []fsm.TP, generation uint64)
 	Changes() *watch.Index
 	BoundTopics(limit int) []topics.Bound
 }
 
 // Changes is the controller's progress, which the Monitor includes in announcements.
 type Changes interface {
-	Rebuilds() []RebuildStatus
+	Rebuilds() []announce.RebuildStatus
 	ReconciledIndex(group uint32) uint64
 }
 
-// Monitor tracks which nodes are up and which of them lead. It exchanges announcements with the peers, and publishes the view
-// from which clients get their Metadata.
+// Monitor tracks which nodes are up and which of them lead. It exchanges announcements with the peers.
 type Monitor struct {
 	cfg     Config
 	log     hclog.Logger
 	node    *raftnode.Node
 	applier Applier
-	changes Changes // set by Open
+	changes Changes // set by Run
 
-	ctx    context.Context
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
-
-	own        announcer
-	views      publisher
-	store      *store
-	readiness  readiness
-	suspension suspendGuard
-	clocks     clocks
+	own       announcer
+	updated   chan struct{} // see Updated; capacity 1
+	store     *store
+	readiness readiness
+	clocks    clocks
 }
 
 // announcer is the state for building this node's announcements.
@@ -120,6 +103,7 @@ type announcer struct {
 
 	announceDue   chan struct{}     // capacity 1
 	partitionsDue chan struct{}     // capacity 1; see announcePartitions
+	senders       sync.WaitGroup    // one for each outbox
 	outboxes      map[int32]*outbox // by peer; owned by announceLoop
 	commitMarks   []commitMarks     // by group; owned by announceLoop
 	dueIndexes    []dueIndex        // by group; owned by announceLoop
@@ -130,22 +114,7 @@ type announcer struct {
 	unreached     watch.Value[[]finding.Finding] // set by watchReach
 }
 
-// publisher is the state for building views. The fields from catalogSeen on belong to publishLoop.
-type publisher struct {
-	published watch.Value[*Published]
-	viewStale chan struct{} // capacity 1
-
-	catalogSeen  catalogMark
-	terms        []uint64 // by group; see shownTerm
-	lastTopics   *publishedTopics
-	replacements uint64 // of the catalog's state, when lastTopics were built
-	visibility   visibility
-	silent       silentFailures
-	started      bool // a view has had no proxy.View.Starting
-	wasCutOff    bool // the node has lost contact with a majority at least once
-}
-
-// New returns a Monitor that does nothing until Open. It registers its peer calls, so
+// New returns a Monitor that does nothing until Run. It registers its peer calls, so
 // the node must not be open yet.
 func New(cfg Config, n *raftnode.Node, a Applier) *Monitor {
 	host, _ := os.Hostname() // only shown to operators, and may be empty
@@ -153,7 +122,7 @@ func New(cfg Config, n *raftnode.Node, a Applier) *Monitor {
 		own: announcer{host: host, process: rand.Text(), outboxes: make(map[int32]*outbox),
 			announceDue: make(chan struct{}, 1), partitionsDue: make(chan struct{}, 1),
 			commitMarks: make([]commitMarks, len(n.Groups())), dueIndexes: make([]dueIndex, len(n.Groups())), paces: make([]pace, len(n.Groups()))},
-		views:     publisher{viewStale: make(chan struct{}, 1), visibility: visibility{hideAfter: cfg.UnreachableAfter, nodes: make(map[int32]*brokerVisibility)}},
+		updated:   make(chan struct{}, 1),
 		store:     newStore(),
 		readiness: readiness{known: make(map[uint32]*groupReadiness)}}
 	if cfg.Clock == nil {
@@ -162,43 +131,40 @@ func New(cfg Config, n *raftnode.Node, a Applier) *Monitor {
 	if cfg.DiskPace == nil {
 		m.cfg.DiskPace = n.DiskPace
 	}
-	m.own.losses, m.views.terms = make(map[int32]fitness.Losses), make([]uint64, len(n.Groups()))
-	m.suspension.limit, m.suspension.now = cfg.Lease/2, m.cfg.Clock
+	m.own.losses = make(map[int32]fitness.Losses)
 	m.clocks.judged.Store(new(fitness.Clock))
-	m.ctx, m.cancel = context.WithCancel(context.Background())
-	m.views.published.Set(m.buildView())
 	n.Handle(transport.MethodAnnounce, m.handleAnnouncement)
 	n.Handle(transport.MethodReach, peercall.HandlerFrom("a request to dial the caller", m.handleReach))
 	return m
 }
 
-// Open starts to announce and to publish.
-func (m *Monitor) Open(changes Changes) {
+// Run announces this node until ctx ends.
+func (m *Monitor) Run(ctx context.Context, changes Changes) {
 	m.changes = changes
+
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	for _, g := range m.node.Groups() {
-		m.wg.Go(func() { m.watchGroup(m.ctx, g) })
-		m.wg.Go(func() { onChanges(m.ctx, g.LogFullChanged, m.Announce) })
+		wg.Go(func() { m.watchGroup(ctx, g) })
+		wg.Go(func() { onChanges(ctx, g.LogFullChanged, m.Announce) })
 	}
-	m.suspension.begin()
-	m.wg.Go(func() { m.watchSuspensions(m.ctx) })
-	m.wg.Go(func() { onChanges(m.ctx, m.cfg.BrokerChanged, m.Announce) })
-	m.wg.Go(func() { onChanges(m.ctx, m.applierChanged, m.notePartitions) })
-	m.wg.Go(func() { m.announcePartitions(m.ctx) })
-	m.wg.Go(func() { m.announceLoop(m.ctx) })
-	m.wg.Go(func() { m.publishLoop(m.ctx) })
-	m.wg.Go(func() { m.watchReach(m.ctx) })
+	wg.Go(func() { onChanges(ctx, m.cfg.BrokerChanged, m.Announce) })
+	wg.Go(func() { onChanges(ctx, m.applierChanged, m.notePartitions) })
+	wg.Go(func() { m.announcePartitions(ctx) })
+	wg.Go(func() { m.watchReach(ctx) })
+
+	m.announceLoop(ctx)
+	m.own.senders.Wait()
 }
 
-// Close returns when all goroutines have ended.
-func (m *Monitor) Close() {
-	m.cancel()
-	m.wg.Wait()
-}
+// Updated is signalled whenever an announcement has been stored, this node's own included. It is for a single reader.
+func (m *Monitor) Updated() <-chan struct{} { return m.updated }
+
+// IsRunning reports whether the local broker is up, and the node is not stopping. Any goroutine.
+func (m *Monitor) IsRunning() bool { return m.cfg.Broker().Up && !m.own.stopping.Load() }
 
 // Announce asks for an announcement at once. Any goroutine.
 func (m *Monitor) Announce() { watch.Signal(m.own.announceDue) }
-
-func (m *Monitor) refreshView() { watch.Signal(m.views.viewStale) }
 
 // AnnounceStop announces that this node stops.
 func (m *Monitor) AnnounceStop() {
@@ -208,30 +174,31 @@ func (m *Monitor) AnnounceStop() {
 
 // watchGroup announces changes of leadership and of the set of partitions.
 func (m *Monitor) watchGroup(ctx context.Context, g *raftnode.Group) {
+	var announced *raftnode.Leadership
 	for {
 		leading, leadershipChanged := g.Leading.Changed()
-		_, leaderChanged := g.Leader.Changed()
-		_, shapeChanged := g.PartitionsChanged().Changed()
-		_, catalogChanged := g.CatalogChanged().Changed()
+		_, partitionsChanged := g.PartitionsChanged().Changed()
+		if leading != announced {
+			announced = leading
+			m.Announce()
+			m.announceWhenReady(leading)
+		}
+
 		select {
 		case <-leadershipChanged:
-			m.Announce()
-			if l := g.Leading.Get(); l != nil && l != leading {
-				m.announceWhenReady(l)
-			}
-		case <-leaderChanged:
-		case <-shapeChanged:
+		case <-partitionsChanged:
 			m.notePartitions()
-		case <-catalogChanged:
 		case <-ctx.Done():
 			return
 		}
-		m.refreshView()
 	}
 }
 
 // announceWhenReady triggers an announcement whenever a partition catches up to the offset that a new leader needs.
 func (m *Monitor) announceWhenReady(l *raftnode.Leadership) {
+	if l == nil {
+		return
+	}
 	for tp, end := range l.Required {
 		if !m.applier.Ready(tp, end) {
 			m.applier.WhenVisible(tp, end, func(error) { m.notePartitions() })
@@ -257,36 +224,6 @@ func (m *Monitor) applierChanged() <-chan struct{} {
 	return changed
 }
 
-// publishLoop builds a new view when its inputs may have changed, and when an announcement
-// expires.
-func (m *Monitor) publishLoop(ctx context.Context) {
-	expiry := time.NewTimer(announcementTTL)
-	defer expiry.Stop()
-	for {
-		begin, confirmed := time.Now(), m.suspension.confirmedCount()
-		s := m.buildView()
-		if old := m.views.published.Get(); !s.same(old) {
-			m.logContact(old.View, s.View)
-			m.views.published.Set(s)
-		}
-		if m.suspension.notePublished(confirmed) {
-			m.views.published.Set(s) // wakes the requests that wait for the confirmation
-		}
-		if !s.expires.IsZero() {
-			expiry.Reset(time.Until(s.expires) + time.Millisecond)
-		}
-		if !pauseAfter(ctx, begin) {
-			return
-		}
-		select {
-		case <-m.views.viewStale:
-		case <-expiry.C:
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
 func roleName(s raft.RaftState) string {
 	switch s {
 	case raft.Leader:
@@ -301,18 +238,10 @@ func roleName(s raft.RaftState) string {
 }
 
 // Announcements returns the valid announcements by node. Any goroutine.
-func (m *Monitor) Announcements() map[int32]*Announcement {
+func (m *Monitor) Announcements() map[int32]*announce.Announcement {
 	announced, _ := m.store.unexpired()
 	return announced
 }
-
-// Published returns the newest published view, and a channel that is closed at the next one.
-// Any goroutine.
-func (m *Monitor) Published() (*Published, <-chan struct{}) { return m.views.published.Changed() }
-
-// LeadershipConfirmed says whether this node may rely on its leaderships. It returns false after
-// a suspension of the process, until a majority has confirmed them. Any goroutine.
-func (m *Monitor) LeadershipConfirmed() bool { return m.suspension.leadershipConfirmed() }
 
 // SetFormerTopics sets the topics of the local broker that an earlier cluster wrote.
 func (m *Monitor) SetFormerTopics(names []string) { m.own.formerTopics.Set(names) }

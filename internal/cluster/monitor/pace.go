@@ -5,36 +5,18 @@ import (
 	"slices"
 	"time"
 
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/fitness"
 	"lockstep/internal/replica/apply"
 )
 
 const (
-	// SlowAfter is how long a broker must lag repeatedly to count as slow, and how long it must keep up to stop counting as
-	// slow. A single pause is not enough.
-	SlowAfter = 3 * time.Second
 	// recentFor is how long RecentlyLate stays set after the broker last lagged.
 	recentFor = 10 * time.Second
 	// peakHalfLife is the decay of the peak lag. The peak is needed because even a slow broker shows no lag just after a
 	// response.
 	peakHalfLife = time.Second
 )
-
-// PaceReport says how well a node's broker keeps up with a group.
-type PaceReport struct {
-	Slow         bool    `json:"slow,omitempty"`
-	RecentlyLate bool    `json:"unsteady,omitempty"`
-	BackingOff   bool    `json:"resting,omitempty"`      // it is not to be given leadership; see addLosses
-	Peak         float64 `json:"peak_seconds,omitempty"` // the highest lag, decaying by peakHalfLife
-
-	// AppliedBefore is the node's applied index as of fitness.MaxRaftLag ago. It is not sent to peers.
-	AppliedBefore uint64 `json:"-"`
-}
-
-// RecentLag is the lag of the node's broker, now or a moment ago.
-func (rep *GroupReport) RecentLag() time.Duration {
-	return seconds(max(rep.LagSeconds, rep.Pace.Peak))
-}
 
 // pace tracks the local broker's lag in one Raft group. announceLoop owns it.
 type pace struct {
@@ -49,38 +31,33 @@ type pace struct {
 
 // note takes a sample. The sample counts towards Slow only if the broker is serving: it is up, and no partition is being opened,
 // compared or copied. Those states have their own time limits.
-func (p *pace) note(now time.Time, lag float64, serving bool) PaceReport {
+func (p *pace) note(now time.Time, lag float64, serving bool) announce.PaceReport {
 	p.peak = max(lag, p.peak*math.Exp2(-float64(now.Sub(p.peakAt))/float64(peakHalfLife)))
 	p.peakAt = now
 	if p.peak < .001 {
 		p.peak = 0
 	}
-	lately := now.Sub(p.lastLate) < SlowAfter
+	lately := now.Sub(p.lastLate) < announce.SlowAfter
 	if serving && lag >= fitness.Late.Seconds() {
 		if !lately {
 			p.firstLate = now
 		}
 		p.lastLate, lately = now, true
 	}
-	slow := lately && p.lastLate.Sub(p.firstLate) >= SlowAfter
-	return PaceReport{Slow: slow, RecentlyLate: now.Sub(p.lastLate) < recentFor, Peak: p.peak}
+	slow := lately && p.lastLate.Sub(p.firstLate) >= announce.SlowAfter
+	return announce.PaceReport{Slow: slow, RecentlyLate: now.Sub(p.lastLate) < recentFor, Peak: p.peak}
 }
 
 // ownPace samples the local broker's lag in a group.
-func (m *Monitor) ownPace(rep *GroupReport) PaceReport {
+func (m *Monitor) ownPace(rep *announce.GroupReport, offline []apply.PartitionStatus) announce.PaceReport {
 	now := time.Now()
-	out := m.own.paces[rep.Group].note(now, rep.LagSeconds, m.cfg.Broker().Up && !rep.waitsForAPartition())
-	out.AppliedBefore = m.own.commitMarks[rep.Group].appliedAt(now.Add(-raftLagAllowed(m.Announcements())))
+	out := m.own.paces[rep.Group].note(now, rep.LagSeconds, m.cfg.Broker().Up && !slices.ContainsFunc(offline, explainsLag))
+	out.AppliedBefore = m.own.commitMarks[rep.Group].appliedAt(now.Add(-announce.RaftLagAllowed(m.Announcements())))
 	return out
 }
 
-// waitsForAPartition reports whether an offline partition may explain the lag. A quarantined partition cannot, because it receives
-// no batches.
-func (rep *GroupReport) waitsForAPartition() bool {
-	return slices.ContainsFunc(rep.Offline, func(p apply.PartitionStatus) bool {
-		return apply.State(p.State) != apply.StateQuarantined && apply.State(p.State) != apply.StateRebuilding
-	})
-}
+// explainsLag reports whether an offline partition may explain a lag. A quarantined one cannot, because it receives no batches.
+func explainsLag(p apply.PartitionStatus) bool { return !p.State.IsQuarantined() }
 
 // LagsAsFollower says whether this node follows a group with a broker that does not keep up. No
 // producer waits for that broker. Any goroutine.
@@ -90,5 +67,5 @@ func (m *Monitor) LagsAsFollower(group uint32) bool {
 		return false
 	}
 	rep := &own.Groups[group]
-	return rep.Role == "follower" && rep.LagSeconds >= SlowAfter.Seconds()
+	return rep.Role == "follower" && rep.LagSeconds >= announce.SlowAfter.Seconds()
 }

@@ -4,8 +4,10 @@ import (
 	"testing"
 	"time"
 
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/fitness"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/replicastate"
 )
 
 // paceRun gives a pace four samples a second, in simulated time.
@@ -15,9 +17,9 @@ type paceRun struct {
 }
 
 // run samples for a time, and returns the last report and whether any was slow.
-func (r *paceRun) run(d time.Duration, serving bool, lag func(since time.Duration) time.Duration) (last PaceReport, slow bool) {
-	for since := time.Duration(0); since < d; since += announceEvery {
-		r.now = r.now.Add(announceEvery)
+func (r *paceRun) run(d time.Duration, serving bool, lag func(since time.Duration) time.Duration) (last announce.PaceReport, slow bool) {
+	for since := time.Duration(0); since < d; since += announce.Interval {
+		r.now = r.now.Add(announce.Interval)
 		last = r.note(r.now, lag(since).Seconds(), serving)
 		slow = slow || last.Slow
 	}
@@ -40,7 +42,7 @@ func TestWhatIsSlow(t *testing.T) {
 		{"a second for each request, one at a time", 5 * time.Second, oneSecondEach, true, true},
 		{"one pause", 3 * time.Second, growingLag, true, false},
 		{"a pause now and then", time.Minute, func(d time.Duration) time.Duration { return max(0, d%(10*time.Second)-8*time.Second) }, true, false},
-		{"always a little behind", time.Minute, func(time.Duration) time.Duration { return announceEvery }, true, false},
+		{"always a little behind", time.Minute, func(time.Duration) time.Duration { return announce.Interval }, true, false},
 		{"creates a large topic", time.Minute, growingLag, false, false},
 	} {
 		r := paceRun{now: time.Now()}
@@ -57,15 +59,15 @@ func TestWhatIsSlow(t *testing.T) {
 func TestPeakOutlastsTheLag(t *testing.T) {
 	r := paceRun{now: time.Now()}
 	r.run(time.Second, true, oneSecondEach)
-	if last, _ := r.run(2*announceEvery, true, oneSecondEach); last.Peak < fitness.Late.Seconds() {
+	if last, _ := r.run(2*announce.Interval, true, oneSecondEach); last.Peak < fitness.Late.Seconds() {
 		t.Errorf("the peak is %.2f s, half a second after a lag of 0.75 s", last.Peak)
 	}
 }
 
 // A quarantine may last for days, and must not hide a slow broker.
 func TestOnlyPartitionsThatGetBatchesExplainALag(t *testing.T) {
-	for state, explains := range map[apply.State]bool{apply.StateQuarantined: false, apply.StateRebuilding: false, apply.StateCopying: true, apply.StateOpening: true} {
-		if rep := (GroupReport{Offline: []apply.PartitionStatus{{State: string(state)}}}); rep.waitsForAPartition() != explains {
+	for state, explains := range map[replicastate.State]bool{replicastate.Quarantined: false, replicastate.Rebuilding: false, replicastate.Copying: true, replicastate.Opening: true} {
+		if explainsLag(apply.PartitionStatus{State: state}) != explains {
 			t.Errorf("%s: explains a lag is not %t", state, explains)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/sys/watch"
 	"lockstep/transport"
 	"lockstep/transport/peercall"
@@ -27,42 +28,33 @@ type reachResponse struct {
 	Sent     int64 `json:"went"`
 }
 
-// PeerReach is a peer's result of dialing this node's advertised addresses.
-type PeerReach struct {
-	Error      string            `json:"error,omitempty"` // why the node could not be asked
-	DialErrors map[string]string `json:"dialed,omitempty"`
-	// ClockOffset is how far the other node's clock is ahead of this one's, give or take Uncertainty.
-	ClockOffset time.Duration `json:"clock_ns"`
-	Uncertainty time.Duration `json:"within_ns"`
-}
-
 // Reach asks the live nodes whether they reach the addresses that this node advertises, and
 // compares their clocks with its own. Any goroutine.
-func (m *Monitor) Reach(ctx context.Context) map[int32]PeerReach {
+func (m *Monitor) Reach(ctx context.Context) map[int32]announce.PeerReach {
 	announced := m.Announcements()
 	// Skip nodes that are down: status already reports them.
 	live := slices.DeleteFunc(m.node.Peers(), func(id int32) bool { return id == m.cfg.Self || announced[id] == nil })
-	return watch.Gather(live, func(id int32) PeerReach { return m.reachFrom(ctx, id) })
+	return watch.Gather(live, func(id int32) announce.PeerReach { return m.reachFrom(ctx, id) })
 }
 
-func (m *Monitor) reachFrom(ctx context.Context, id int32) PeerReach {
+func (m *Monitor) reachFrom(ctx context.Context, id int32) announce.PeerReach {
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
-	begin := m.suspension.now()
+	begin := m.cfg.Clock()
 	a, err := peercall.Ask[reachResponse](ctx, m.node, id, transport.MethodReach, peercall.None{})
-	end := m.suspension.now()
+	end := m.cfg.Clock()
 	if err != nil {
-		return PeerReach{Error: err.Error()}
+		return announce.PeerReach{Error: err.Error()}
 	}
 	// The four times of NTP (RFC 5905, section 8). The time for dialing is no part of the round
 	// trip.
 	came, went := time.Unix(0, a.Received).Sub(begin), time.Unix(0, a.Sent).Sub(end)
-	return PeerReach{DialErrors: a.Dialed, ClockOffset: (came + went) / 2, Uncertainty: ((came - went) / 2).Abs()}
+	return announce.PeerReach{DialErrors: a.Dialed, ClockOffset: (came + went) / 2, Uncertainty: ((came - went) / 2).Abs()}
 }
 
 // handleReach serves transport.MethodReach.
 func (m *Monitor) handleReach(ctx context.Context, from transport.Hello, _ peercall.None) (reachResponse, error) {
-	a := reachResponse{Received: m.suspension.now().UnixNano()}
+	a := reachResponse{Received: m.cfg.Clock().UnixNano()}
 	addrs := []string{m.node.Address(from.NodeID)}
 	m.node.Catalog().Read(func(g *fsm.Group) {
 		if n := g.Catalog.Nodes[from.NodeID]; n != nil {
@@ -74,7 +66,7 @@ func (m *Monitor) handleReach(ctx context.Context, from transport.Hello, _ peerc
 	})
 	addrs = slices.DeleteFunc(addrs, func(addr string) bool { return addr == "" })
 	a.Dialed = watch.Gather(addrs, func(addr string) string { return m.dialOnce(ctx, addr) })
-	a.Sent = m.suspension.now().UnixNano()
+	a.Sent = m.cfg.Clock().UnixNano()
 	return a, nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/testkit/clustertest"
 )
@@ -34,7 +35,7 @@ func TestReach(t *testing.T) {
 		r.Clients = map[int32]string{1: open, 2: closed}
 		r.Start(1, 2, 3)
 		for _, m := range r.Members {
-			r.Sees(m, "three nodes", func(s *monitor.Published) bool { return s.View.CatalogReady && len(s.View.Nodes) == 3 })
+			r.Sees(m, "three nodes", func(s *clientview.Published) bool { return s.View.CatalogReady && len(s.View.Nodes) == 3 })
 		}
 		got := r.Members[1].Cluster.Reach(r.Ctx())
 		if len(got) != 2 {
@@ -57,7 +58,7 @@ func TestReach(t *testing.T) {
 			}
 		}
 		r.Stop(3)
-		r.Sees(r.Members[1], "a node away", func(*monitor.Published) bool {
+		r.Sees(r.Members[1], "a node away", func(*clientview.Published) bool {
 			announced := r.Members[1].Cluster.Announcements()
 			return announced[3] == nil
 		})

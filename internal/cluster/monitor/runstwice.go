@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/sys/advice"
 )
 
@@ -33,7 +34,7 @@ type lastSeen struct {
 }
 
 // noteProcess stores which process sent an announcement. The caller holds s.mu.
-func (s *store) noteProcess(a *Announcement) {
+func (s *store) noteProcess(a *announce.Announcement) {
 	n := s.processes[a.Node]
 	if n == nil {
 		n = &nodeProcesses{seen: make(map[string]lastSeen)}

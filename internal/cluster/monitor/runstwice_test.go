@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"lockstep/internal/cluster/announce"
 )
 
 // A restarted node counts once, even if an announcement of its last process comes late. Two
@@ -15,7 +17,7 @@ func TestNodeRunsTwice(t *testing.T) {
 		numbers := make(map[string]uint64)
 		say := func(boot string) {
 			numbers[boot]++
-			r.add(&Announcement{Node: 1, Process: boot, Number: numbers[boot], Host: "host-" + boot})
+			r.add(&announce.Announcement{Node: 1, Process: boot, Number: numbers[boot], Host: "host-" + boot}, nil)
 		}
 		for _, boot := range []string{"a", "a", "b", "a", "b", "b", "c", "b", "c", "c"} {
 			say(boot)

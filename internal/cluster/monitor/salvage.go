@@ -2,28 +2,14 @@ package monitor
 
 import (
 	"lockstep/fsm"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/replicastate"
 )
 
-// LastReplica describes a partition that has no complete replica on any running node, and the offsets that are missing on the local
-// broker.
-type LastReplica struct {
-	Topic string `json:"topic"`
-	fsm.Loss
-	Accepted bool `json:"accepted"` // an operator has declared these offsets lost (accept-loss)
-	// Unacknowledged is set if none of these offsets was acknowledged to a producer.
-	Unacknowledged bool `json:"unacknowledged"`
-	// NeedsBroker is set if the surviving records are served only after another broker has copied them.
-	NeedsBroker bool `json:"needs_broker"`
-	// NeedsRebuild is set as well if there is no such broker, so that only lockstep rebuild serves them again.
-	NeedsRebuild bool `json:"needs_rebuild,omitempty"`
-	// Obstacle is why the loss cannot be accepted at this node now. The controller sets it after asking the other nodes.
-	Obstacle string `json:"obstacle,omitempty"`
-}
-
 // LastReplicas lists such partitions on this node, ordered by Raft group. Any goroutine.
-func (m *Monitor) LastReplicas() (all []LastReplica) {
+func (m *Monitor) LastReplicas() (all []announce.LastReplica) {
 	for _, g := range m.node.Groups() {
 		if !m.Away(g) {
 			all = append(all, m.lastReplicas(g, m.applier.Status(g.ID).Offline)...)
@@ -32,13 +18,13 @@ func (m *Monitor) LastReplicas() (all []LastReplica) {
 	return all
 }
 
-func (m *Monitor) lastReplicas(g *raftnode.Group, offline []apply.PartitionStatus) (all []LastReplica) {
+func (m *Monitor) lastReplicas(g *raftnode.Group, offline []apply.PartitionStatus) (all []announce.LastReplica) {
 	for _, p := range offline {
-		left, tp := p.Salvage, fsm.TP{Topic: p.TopicID, Partition: p.Partition}
+		left, tp := p.Salvage, p.TP()
 		if left == nil {
 			continue
 		}
-		r := LastReplica{Topic: p.Topic, Loss: fsm.Loss{TP: tp, Node: m.cfg.Self, From: left.Kept, To: left.Resumes}, NeedsBroker: left.Resumes < 0}
+		r := announce.LastReplica{Topic: p.Topic, Loss: fsm.Loss{TP: tp, Node: m.cfg.Self, From: left.Kept, To: left.Resumes}, NeedsBroker: left.Resumes < 0}
 		if r.NeedsBroker {
 			_, end, _ := CommittedOffsets(g, tp)
 			r.To = max(r.From, end)
@@ -54,27 +40,24 @@ func (m *Monitor) lastReplicas(g *raftnode.Group, offline []apply.PartitionStatu
 	return all
 }
 
-// countWrittenOff counts the written-off partitions: their loss was accepted, or they are missing only unacknowledged records.
-func (m *Monitor) countWrittenOff(g *raftnode.Group, offline []apply.PartitionStatus) (n int) {
+// writtenOff returns replicastate.Table.WrittenOff.
+func (m *Monitor) writtenOff(g *raftnode.Group, offline []apply.PartitionStatus) replicastate.Set {
+	var all []fsm.TP
 	for _, r := range m.lastReplicas(g, offline) {
 		if r.Accepted || r.Unacknowledged {
-			n++
+			all = append(all, r.TP)
 		}
 	}
-	return n
+	return replicastate.SetOf(all...)
 }
 
-// OnlyWrittenOff says whether a node has incomplete partitions, and all of them are written off. a may be nil.
-func (a *Announcement) OnlyWrittenOff() bool {
-	if !HasBroker(a) {
-		return false
-	}
-	writtenOff := 0
-	for i := range a.Groups {
-		if a.Groups[i].Incomplete > a.Groups[i].WrittenOff {
-			return false
+// CommittedOffsets returns a partition's log start offset and log end offset in the local state machine of its Raft group. They are
+// 0 if the group does not have the partition.
+func CommittedOffsets(g *raftnode.Group, tp fsm.TP) (start, end int64, found bool) {
+	g.Read(func(s *fsm.Group) {
+		if p := s.Partitions[tp]; p != nil {
+			start, end, found = p.LogStart, p.NextOffset, true
 		}
-		writtenOff += a.Groups[i].WrittenOff
-	}
-	return writtenOff > 0
+	})
+	return start, end, found
 }

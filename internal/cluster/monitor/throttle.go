@@ -5,8 +5,10 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/fitness"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/replicastate"
 )
 
 // A broker writes the transactions of a partition one request at a time, and a follower's broker is no faster than the leader's. A
@@ -44,8 +46,8 @@ type throttleNeed struct {
 	last      map[fsm.TP]backlogState
 	sampledAt time.Time
 	asking    bool
-	askedAt   time.Time    // when asking last became true
-	asked     partitionSet // since the last sample
+	askedAt   time.Time        // when asking last became true
+	asked     replicastate.Set // since the last sample
 
 	// The current measurement, which covers the lagging partitions.
 	began       time.Time
@@ -93,7 +95,7 @@ type backlogState struct {
 
 // note takes a sample, and returns the partitions to throttle. current is false while the node still reads older entries of the
 // Raft log, whose rate is not that of the producers.
-func (n *throttleNeed) note(now time.Time, backlogs map[fsm.TP]apply.Backlog, marks *commitMarks, current bool) partitionSet {
+func (n *throttleNeed) note(now time.Time, backlogs map[fsm.TP]apply.Backlog, marks *commitMarks, current bool) replicastate.Set {
 	moving, lag := n.measure(now, backlogs, marks, current)
 	written, committed := float64(n.work.Written), float64(n.work.Committed)
 	transactional := float64(n.work.Transactional)
@@ -119,7 +121,7 @@ func (n *throttleNeed) note(now time.Time, backlogs map[fsm.TP]apply.Backlog, ma
 
 	n.asked = nil
 	if n.asking && moving != nil {
-		n.asked = newPartitionSet(moving)
+		n.asked = replicastate.SetOf(moving...)
 	}
 	return n.asked
 }
@@ -137,7 +139,7 @@ func (n *throttleNeed) measure(now time.Time, backlogs map[fsm.TP]apply.Backlog,
 		}
 		p := before.advance(now, b)
 		p.usual.age(passed)
-		if known && current && !n.asked.has(tp) {
+		if known && current && !n.asked.Has(tp) {
 			p.usual.add(b.Committed-before.Committed, passed)
 		}
 		n.last[tp] = p
@@ -205,18 +207,18 @@ func (n *throttleNeed) backOff(now time.Time) {
 
 // ownThrottled returns the partitions whose transactional producers this node wants throttled. A leader asks for none, because
 // producers wait for its broker anyway.
-func (m *Monitor) ownThrottled(rep *GroupReport, leading bool, backlogs map[fsm.TP]apply.Backlog) partitionSet {
+func (m *Monitor) ownThrottled(rep *announce.GroupReport, leading bool, backlogs map[fsm.TP]apply.Backlog) replicastate.Set {
 	if leading {
 		backlogs = nil
 	}
-	return m.own.paces[rep.Group].throttle.note(time.Now(), backlogs, &m.own.commitMarks[rep.Group], !rep.Missing.All)
+	return m.own.paces[rep.Group].throttle.note(time.Now(), backlogs, &m.own.commitMarks[rep.Group], rep.Table.Others == replicastate.Ready)
 }
 
 // Throttled returns a follower that wants the transactional producers of a partition throttled, or 0 if none does. clock is the
 // transaction coordinator's time, so it is about the same on all leaders. Any goroutine.
 func (m *Monitor) Throttled(group uint32, tp fsm.TP) (follower int32, clock time.Time) {
 	for id, a := range m.Announcements() {
-		if a.Groups[group].Throttled.has(tp) {
+		if a.Groups[group].Throttled.Has(tp) {
 			follower = max(follower, id)
 		}
 	}
@@ -228,5 +230,5 @@ func (m *Monitor) Throttled(group uint32, tp fsm.TP) (follower int32, clock time
 	if coordinator == nil || coordinator.Clock.WallMs == 0 {
 		return 0, time.Time{}
 	}
-	return follower, time.UnixMilli(coordinator.Clock.WallMs).Add(time.Since(coordinator.receivedAt))
+	return follower, time.UnixMilli(coordinator.Clock.WallMs).Add(time.Since(coordinator.Receipt.At))
 }

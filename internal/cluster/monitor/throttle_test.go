@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/replicastate"
 )
 
 // chase is a follower that is behind the producers of one partition.
@@ -29,20 +31,20 @@ func (c chase) run(t *testing.T) (caughtUp, throttled time.Duration) {
 	var need throttleNeed
 	var marks commitMarks
 	var w, busy, copied apply.Work
-	var asked partitionSet
+	var asked replicastate.Set
 	var committed []uint64 // after each step
-	for since := -c.away; since < time.Hour; since += announceEvery {
+	for since := -c.away; since < time.Hour; since += announce.Interval {
 		now := time.Unix(1e9, 0).Add(since)
 		switch {
 		case c.input != nil && c.input(since) > 0:
 			w.Committed += uint64(c.input(since) * perStep)
-		case asked.has(behind):
+		case asked.Has(behind):
 			w.Committed += perStep - uint64((1-c.plain)*perStep*2/3)
 		default:
 			w.Committed += perStep
 		}
-		if asked.has(behind) {
-			throttled += announceEvery
+		if asked.Has(behind) {
+			throttled += announce.Interval
 		}
 		committed = append(committed, w.Committed)
 		if since >= 0 {
@@ -61,7 +63,7 @@ func (c chase) run(t *testing.T) (caughtUp, throttled time.Duration) {
 			copied.Transactional = copied.Written
 			backlogs[fsm.TP{Topic: 2}] = apply.Backlog{Oldest: 1, Work: copied}
 		}
-		if asked = need.note(now, backlogs, &marks, since >= c.reading); asked.has(current) {
+		if asked = need.note(now, backlogs, &marks, since >= c.reading); asked.Has(current) {
 			t.Fatal("a partition that keeps up is throttled")
 		}
 		if since > 0 && marks.age(now, w.Written) < time.Second && caughtUp == 0 {

@@ -2,8 +2,10 @@ package monitor
 
 import (
 	"cmp"
+	"fmt"
 
 	"lockstep/fsm"
+	"lockstep/internal/cluster/announce"
 )
 
 // TransactionSupport reports whether all members' brokers support transactions. If a broker failed its
@@ -14,9 +16,9 @@ func (m *Monitor) TransactionSupport() (able, known bool, why string) {
 	return transactionSupport(m.node.WithBroker(m.node.ListedNodes(nodes)), nodes, m.Announcements())
 }
 
-func transactionSupport(members []int32, nodes map[int32]*fsm.CatalogNode, announced map[int32]*Announcement) (able, known bool, why string) {
+func transactionSupport(members []int32, nodes map[int32]*fsm.CatalogNode, announced map[int32]*announce.Announcement) (able, known bool, why string) {
 	for _, id := range members {
-		a, node := announced[id], "node "+itoa(id)
+		a, node := announced[id], "node "+fmt.Sprint(id)
 		switch {
 		case nodes[id] != nil && nodes[id].State == fsm.NodeAwaited: // no member yet
 		case a == nil:

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 )
@@ -17,12 +18,6 @@ import (
 // hold: a peer's clients keep asking for the leader but never connect to it, and no peer can connect to its advertised address.
 
 const checkReachEvery = 5 * time.Second
-
-// Traffic is what a node's clients have done lately. A witness sends none.
-type Traffic struct {
-	Served  []string           `json:"served,omitempty"`  // the listeners that have had requests for partitions
-	Awaited map[string][]int32 `json:"awaited,omitempty"` // by listener: the leaders of topics that clients keep asking for
-}
 
 // watchReach keeps the findings about this node's listeners current.
 func (m *Monitor) watchReach(ctx context.Context) {
@@ -37,9 +32,9 @@ func (m *Monitor) watchReach(ctx context.Context) {
 
 // listenersWithoutClients returns the listeners on which the clients of other nodes keep asking for this node as a leader, although
 // no client sends it a request.
-func listenersWithoutClients(self int32, announced map[int32]*Announcement) []string {
+func listenersWithoutClients(self int32, announced map[int32]*announce.Announcement) []string {
 	own := announced[self]
-	if own == nil || !slices.ContainsFunc(own.Groups, func(g GroupReport) bool { return g.Leading }) {
+	if own == nil || !slices.ContainsFunc(own.Groups, func(g announce.GroupReport) bool { return g.Leading }) {
 		return nil
 	}
 
@@ -74,7 +69,7 @@ func (m *Monitor) unreached(ctx context.Context, listeners []string) (found []fi
 }
 
 // whyUnreached is empty if a peer has connected to the address, or if none has tried.
-func whyUnreached(address, raft string, peers map[int32]PeerReach) (why string) {
+func whyUnreached(address, raft string, peers map[int32]announce.PeerReach) (why string) {
 	if isLoopback(address) && raft != "" && !isLoopback(raft) { // a peer would connect to its own machine
 		return "that is a loopback address"
 	}

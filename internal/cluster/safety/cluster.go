@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/raft/raftnode"
 )
 
@@ -13,7 +13,7 @@ type Cluster struct {
 	Nodes  []Node  // by ascending id
 	Groups []Group // by id
 	// Announced has the unexpired announcements, by node.
-	Announced map[int32]*monitor.Announcement
+	Announced map[int32]*announce.Announcement
 	// Current is true if Groups lists all partitions. Otherwise a group that looks empty may have some.
 	Current bool
 }
@@ -32,21 +32,29 @@ type Node struct {
 
 // Group is a Raft group.
 type Group struct {
-	Placed     []int32 // empty if every node holds it
-	Partitions []Partition
-	Adopted    []fsm.TP // those with adopted or restored records, which no Raft log has
+	Placed []int32 // empty if every node holds it
+	fsm.OpenPartitions
+	// Catalog is asked only about incomplete replicas, so counting a healthy cluster costs the same at any size.
+	Catalog Catalog
+}
+
+// Catalog describes the partitions of one Raft group that clients can see.
+type Catalog interface {
+	Find(tp fsm.TP) (p Partition, found bool)
+	List() []Partition
 }
 
 // Partition is a partition that clients can see.
 type Partition struct {
-	TP    fsm.TP
-	Topic string
+	TP      fsm.TP
+	Topic   string
+	Adopted bool // it has adopted or restored records, which no Raft log has
 }
 
 func (g *Group) isPlacedOn(id int32) bool { return len(g.Placed) == 0 || slices.Contains(g.Placed, id) }
 
 // Observe returns the cluster as a node sees it. current says that the node's catalog is up to date. Any goroutine.
-func Observe(n *raftnode.Node, announced map[int32]*monitor.Announcement, current bool) Cluster {
+func Observe(n *raftnode.Node, announced map[int32]*announce.Announcement, current bool) Cluster {
 	c := Cluster{Groups: observeGroups(n), Announced: announced, Current: current}
 	_, registered := n.CatalogNodes()
 	rejected := n.RejectedPeers()
@@ -71,24 +79,45 @@ func Observe(n *raftnode.Node, announced map[int32]*monitor.Announcement, curren
 func observeGroups(n *raftnode.Node) []Group {
 	groups := make([]Group, len(n.Groups()))
 	n.Catalog().Read(func(s *fsm.Group) {
-		for id := range groups {
-			if p := s.Catalog.Placements[uint32(id)]; p != nil {
+		for id := range uint32(len(groups)) {
+			groups[id] = Group{OpenPartitions: s.Catalog.OpenPartitions(id), Catalog: catalogOf{n, id}}
+			if p := s.Catalog.Placements[id]; p != nil {
 				groups[id].Placed = p.Nodes
-			}
-		}
-
-		for _, t := range s.Catalog.Topics {
-			if t.State == fsm.TopicDeleting {
-				continue
-			}
-			for number, id := range t.Groups[:t.Opened] {
-				tp := fsm.TP{Topic: t.ID, Partition: int32(number)}
-				groups[id].Partitions = append(groups[id].Partitions, Partition{tp, t.Name})
-				if a := t.Adopted; a != nil && number < len(a.Partitions) && a.Partitions[number].End > 0 {
-					groups[id].Adopted = append(groups[id].Adopted, tp)
-				}
 			}
 		}
 	})
 	return groups
+}
+
+// catalogOf implements Catalog.
+type catalogOf struct {
+	node  *raftnode.Node
+	group uint32
+}
+
+func (c catalogOf) Find(tp fsm.TP) (Partition, bool) {
+	var t *fsm.CatalogTopic
+	c.node.Catalog().Read(func(s *fsm.Group) { t = s.Catalog.Topics[tp.Topic] })
+	groups := t.OpenGroups()
+	if tp.Partition < 0 || int(tp.Partition) >= len(groups) || groups[tp.Partition] != c.group {
+		return Partition{}, false
+	}
+	return partitionOf(t, tp.Partition), true
+}
+
+func (c catalogOf) List() (all []Partition) {
+	c.node.Catalog().Read(func(s *fsm.Group) {
+		for _, t := range s.Catalog.Topics {
+			for number, group := range t.OpenGroups() {
+				if group == c.group {
+					all = append(all, partitionOf(t, int32(number)))
+				}
+			}
+		}
+	})
+	return all
+}
+
+func partitionOf(t *fsm.CatalogTopic, number int32) Partition {
+	return Partition{TP: fsm.TP{Topic: t.ID, Partition: number}, Topic: t.Name, Adopted: t.HasAdoptedRecords(number)}
 }

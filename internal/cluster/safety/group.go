@@ -3,9 +3,11 @@ package safety
 import (
 	"cmp"
 	"fmt"
+	"maps"
+	"slices"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/sys/quorum"
 )
 
@@ -19,7 +21,7 @@ type countedGroup struct {
 
 func countGroup(c *Cluster, id uint32) countedGroup {
 	g := countedGroup{Group: &c.Groups[id], id: id, replicas: make(map[int32]*replica)}
-	_, leader := monitor.AnnouncedLeader(id, c.Announced)
+	_, leader := announce.AnnouncedLeader(id, c.Announced)
 
 	for _, n := range c.Nodes {
 		voter := g.hasVoter(n, leader)
@@ -36,7 +38,7 @@ func countGroup(c *Cluster, id uint32) countedGroup {
 }
 
 // hasVoter reports whether a node is a voter, according to the leader's announcement. Without a leader it uses the catalog.
-func (g *Group) hasVoter(n Node, leader *monitor.GroupReport) bool {
+func (g *Group) hasVoter(n Node, leader *announce.GroupReport) bool {
 	switch {
 	case leader != nil && len(leader.Servers) > 0:
 		return leader.Servers[n.ID]
@@ -84,11 +86,7 @@ func (g *countedGroup) needs(v *replica) string {
 }
 
 func (g *countedGroup) underReplicated() (all []UnderReplicated) {
-	if g.count(func(v *replica) bool { return !v.Witness && !v.hasAll() }) == 0 {
-		return nil
-	}
-
-	for _, p := range g.Partitions {
+	for _, p := range g.suspects() {
 		u := UnderReplicated{Topic: p.Topic, Partition: p.TP.Partition, Complete: []int32{}}
 		for _, v := range g.voters {
 			if v.has(p.TP) {
@@ -99,6 +97,28 @@ func (g *countedGroup) underReplicated() (all []UnderReplicated) {
 		}
 		if len(u.Incomplete) > 0 {
 			all = append(all, u)
+		}
+	}
+	return all
+}
+
+// suspects returns the partitions that some voter's broker may lack.
+func (g *countedGroup) suspects() (all []Partition) {
+	lacked := make(map[fsm.TP]bool)
+	for _, v := range g.voters {
+		if v.Witness {
+			continue
+		}
+		if !v.counts() {
+			return g.Catalog.List()
+		}
+		maps.Copy(lacked, v.missing)
+		maps.Copy(lacked, v.missingKeys)
+	}
+
+	for _, tp := range slices.SortedFunc(maps.Keys(lacked), fsm.TP.Compare) {
+		if p, found := g.Catalog.Find(tp); found {
+			all = append(all, p)
 		}
 	}
 	return all

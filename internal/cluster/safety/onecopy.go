@@ -6,13 +6,14 @@ import (
 	"slices"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
+	"lockstep/internal/replica/replicastate"
 )
 
 // OneCopy returns the reasons why acknowledged records may be on one disk only, in a Raft group that should have at least two
 // brokers. It is about durability, whereas Count is about availability. A node that is only down or behind still counts here,
 // because its broker or the Raft logs have the records. last has each node's newest announcement, however old.
-func OneCopy(c Cluster, last map[int32]*monitor.Announcement) (reasons []string) {
+func OneCopy(c Cluster, last map[int32]*announce.Announcement) (reasons []string) {
 	blamed := make(map[int32]string)
 	for group := range c.Groups {
 		maps.Copy(blamed, c.oneCopyIn(uint32(group), last))
@@ -25,7 +26,7 @@ func OneCopy(c Cluster, last map[int32]*monitor.Announcement) (reasons []string)
 }
 
 // oneCopyIn returns the reasons by node, nil if every partition of the group has two copies.
-func (c *Cluster) oneCopyIn(group uint32, last map[int32]*monitor.Announcement) map[int32]string {
+func (c *Cluster) oneCopyIn(group uint32, last map[int32]*announce.Announcement) map[int32]string {
 	reasons := make(map[int32]string)
 	var lost lostCopies
 	brokers := 0
@@ -39,9 +40,9 @@ func (c *Cluster) oneCopyIn(group uint32, last map[int32]*monitor.Announcement) 
 		if why := c.whyNoCopy(n); why != "" {
 			reasons[n.ID] = why
 			lost.ofAll++
-		} else if a := last[n.ID]; a != nil && a.Groups[group].Incomplete > 0 {
+		} else if a := last[n.ID]; a != nil && a.Groups[group].Table.Damaged() > 0 {
 			reasons[n.ID] = fmt.Sprintf("the broker of node %d has no complete replica of %d partitions", n.ID, incomplete(a))
-			lost.add(a.Groups[group].MissingPartitions())
+			lost.add(&a.Groups[group].Table)
 		}
 	}
 
@@ -64,9 +65,9 @@ func (c *Cluster) whyNoCopy(n Node) string {
 	return ""
 }
 
-func incomplete(a *monitor.Announcement) (partitions int) {
+func incomplete(a *announce.Announcement) (partitions int) {
 	for i := range a.Groups {
-		partitions += a.Groups[i].Incomplete
+		partitions += a.Groups[i].Table.Damaged()
 	}
 	return partitions
 }
@@ -78,8 +79,8 @@ type lostCopies struct {
 	most  int // the highest count in each
 }
 
-func (l *lostCopies) add(m *monitor.MissingReport) {
-	if m.All {
+func (l *lostCopies) add(table *replicastate.Table) {
+	if !table.Others.IsComplete() {
 		l.ofAll++
 		return
 	}
@@ -87,9 +88,8 @@ func (l *lostCopies) add(m *monitor.MissingReport) {
 	if l.each == nil {
 		l.each = make(map[fsm.TP]int)
 	}
-	for topic, numbers := range m.Partitions {
-		for _, number := range numbers {
-			tp := fsm.TP{Topic: topic, Partition: number}
+	for tp, state := range table.Exceptions() {
+		if !state.IsComplete() {
 			l.each[tp]++
 			l.most = max(l.most, l.each[tp])
 		}

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
-	"lockstep/internal/replica/apply"
+	"lockstep/internal/cluster/announce"
+	"lockstep/internal/replica/replicastate"
 )
 
 // replica is one node's replica of one Raft group.
@@ -15,9 +15,9 @@ type replica struct {
 	Node
 	group *Group
 
-	announced    *monitor.Announcement // nil if the node is down, or is not the member with its id
-	report       *monitor.GroupReport  // a part of announced
-	notFollowing bool                  // the group has a leader, which the node does not follow
+	announced    *announce.Announcement // nil if the node is down, or is not the member with its id
+	report       *announce.GroupReport  // a part of announced
+	notFollowing bool                   // the group has a leader, which the node does not follow
 
 	missesAll bool
 	missing   map[fsm.TP]bool
@@ -26,7 +26,7 @@ type replica struct {
 	missingKeys map[fsm.TP]bool
 }
 
-func newReplica(c *Cluster, group uint32, n Node, leader *monitor.GroupReport) *replica {
+func newReplica(c *Cluster, group uint32, n Node, leader *announce.GroupReport) *replica {
 	v := &replica{Node: n, group: &c.Groups[group]}
 	a := c.Announced[n.ID]
 	if a == nil || n.Incarnation != "" && a.Incarnation != n.Incarnation {
@@ -35,53 +35,40 @@ func newReplica(c *Cluster, group uint32, n Node, leader *monitor.GroupReport) *
 
 	v.announced, v.report = a, &a.Groups[group]
 	v.notFollowing = leader != nil && v.report.Role != "leader" && v.report.Role != "follower"
-	if c.Current && len(v.group.Partitions) == 0 && len(v.report.Offline) == 0 {
+	table := &v.report.Table
+	if c.Current && v.group.All == 0 && len(table.Listed) == 0 {
 		return v
 	}
 
-	m := v.report.MissingPartitions()
-	v.missesAll = m.All || v.notFollowing
+	v.missesAll = !table.Others.IsComplete() || v.notFollowing
 	v.missing = make(map[fsm.TP]bool)
-	for topic, numbers := range m.Partitions {
-		for _, number := range numbers {
-			v.missing[fsm.TP{Topic: topic, Partition: number}] = true
+	for tp, state := range table.Exceptions() {
+		if !state.IsComplete() && (!c.Current || v.group.concerns(tp, state)) {
+			v.missing[tp] = true
 		}
 	}
-
-	if c.Current && len(v.missing) > 0 {
-		v.missing = v.missingOfKnownTopics()
-	}
-
 	v.missingKeys = partitionsMissingKeys(c, v.group, n.ID)
 
 	// The report predates an adoption or a restore. It is not known which one, so all adopted partitions count as missing.
-	if !n.Witness && v.report.Adopted < len(v.group.Adopted) {
-		for _, tp := range v.group.Adopted {
-			v.missing[tp] = true
+	if !n.Witness && v.report.Adopted < v.group.Adopted {
+		for _, p := range v.group.Catalog.List() {
+			if p.Adopted {
+				v.missing[p.TP] = true
+			}
 		}
 	}
 	return v
 }
 
-// missingOfKnownTopics leaves out the partitions that are only being created or deleted. They have no record to lose, and any
+// concerns is false for an incomplete replica of a partition that is only being created or deleted. It has no record to lose, and any
 // client that may create topics could otherwise keep the cluster from being healthy.
-func (r *replica) missingOfKnownTopics() map[fsm.TP]bool {
-	kept := make(map[fsm.TP]bool)
-	keep := func(tp fsm.TP) {
-		if r.missing[tp] {
-			kept[tp] = true
-		}
+func (g *Group) concerns(tp fsm.TP, state replicastate.State) bool {
+	switch state {
+	case replicastate.Unknown, replicastate.Behind, replicastate.Opening, replicastate.StuckOpening, replicastate.Closed:
+		_, found := g.Catalog.Find(tp)
+		return found
 	}
-
-	for _, p := range r.group.Partitions {
-		keep(p.TP)
-	}
-	for _, p := range r.report.Offline {
-		if state := apply.State(p.State); state != apply.StateOpening && state != apply.StateClosed {
-			keep(fsm.TP{Topic: p.TopicID, Partition: p.Partition})
-		}
-	}
-	return kept
+	return true
 }
 
 // partitionsMissingKeys returns the partitions in which a node's broker is missing a key's latest record, as reported by that node
@@ -94,7 +81,7 @@ func partitionsMissingKeys(c *Cluster, g *Group, id int32) map[fsm.TP]bool {
 		}
 
 		scrub := &a.Recovery.Scrub
-		for _, p := range g.Partitions {
+		for _, p := range g.Catalog.List() {
 			if reporter == id && scrub.MissesKeys(p.TP) || scrub.PeerMissesKeys(id, p.TP) {
 				affected[p.TP] = true
 			}
@@ -105,11 +92,11 @@ func partitionsMissingKeys(c *Cluster, g *Group, id int32) map[fsm.TP]bool {
 
 // votes reports whether the node counts towards a majority. A witness that is behind would hold up every commit.
 func (r *replica) votes() bool {
-	return monitor.CanVote(r.announced) && !r.notFollowing && !(r.Witness && r.missesAll)
+	return announce.CanVote(r.announced) && !r.notFollowing && !(r.Witness && r.missesAll)
 }
 
-func (r *replica) hasBroker() bool { return monitor.HasBroker(r.announced) }
-func (r *replica) running() bool   { return r.hasBroker() || r.Witness && monitor.CanVote(r.announced) }
+func (r *replica) hasBroker() bool { return announce.HasBroker(r.announced) }
+func (r *replica) running() bool   { return r.hasBroker() || r.Witness && announce.CanVote(r.announced) }
 func (r *replica) misses() bool    { return r.missesAll || len(r.missing) > 0 }
 
 // counts reports whether the node's replicas can count as complete. Those of an excused node cannot, because its broker may lose
@@ -119,20 +106,15 @@ func (r *replica) has(tp fsm.TP) bool { return r.counts() && !r.missing[tp] && !
 func (r *replica) hasAll() bool       { return r.counts() && len(r.missing)+len(r.missingKeys) == 0 }
 
 // canLead reports whether the node could serve the whole group.
-func (r *replica) canLead() bool { return r.votes() && r.hasAll() && monitor.Serves(r.announced) }
+func (r *replica) canLead() bool { return r.votes() && r.hasAll() && announce.Serves(r.announced) }
 
 func (r *replica) onlyUnrecoverable() bool {
-	n := r.report.WrittenOff
-	for _, p := range r.report.Offline {
-		if apply.State(p.State) == apply.StateRefused {
-			n++
+	for tp := range r.missing {
+		if !r.report.Table.IsBeyondWaiting(tp) {
+			return false
 		}
 	}
-
-	if r.report.OfflineCapped() { // only the listed partitions can be told apart
-		return n > 0 && len(r.report.Offline) <= n
-	}
-	return !r.missesAll && len(r.missing) <= n
+	return !r.missesAll
 }
 
 // describe summarizes the incomplete replicas of one node.
@@ -144,7 +126,7 @@ func describe(incompleteReplicas []*replica) string {
 	partitions := 0
 	for _, v := range incompleteReplicas {
 		if v.missesAll {
-			partitions += len(v.group.Partitions)
+			partitions += v.group.All
 		} else {
 			partitions += len(v.missing)
 		}
@@ -159,16 +141,15 @@ func describe(incompleteReplicas []*replica) string {
 
 // example names one partition or group that is incomplete on the replica.
 func (r *replica) example() string {
-	for _, p := range r.report.Offline {
-		if r.missesAll || r.missing[fsm.TP{Topic: p.TopicID, Partition: p.Partition}] {
+	for _, p := range r.report.Reasons {
+		if r.missesAll || r.missing[p.TP()] {
 			return fmt.Sprintf("partition %s/%d is %s", p.Topic, p.Partition, p.State)
 		}
 	}
-
-	if len(r.missing) > 0 {
+	if len(r.missing) > 0 && !r.missesAll {
 		tp := slices.MinFunc(slices.Collect(maps.Keys(r.missing)), fsm.TP.Compare)
-		if i := slices.IndexFunc(r.group.Partitions, func(p Partition) bool { return p.TP == tp }); i >= 0 {
-			return fmt.Sprintf("partition %s/%d is behind", r.group.Partitions[i].Topic, tp.Partition)
+		if p, found := r.group.Catalog.Find(tp); found {
+			return fmt.Sprintf("partition %s/%d is behind", p.Topic, tp.Partition)
 		}
 	}
 	return fmt.Sprintf("it has not caught up with Raft group %d", r.report.Group)

@@ -3,13 +3,13 @@ package safety
 import (
 	"fmt"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/sys/finding"
 )
 
 // RestartObstacle returns why a restarted node might not come back, according to one node's announcement. It returns "" if there is
 // no such reason.
-func RestartObstacle(a *monitor.Announcement) string {
+func RestartObstacle(a *announce.Announcement) string {
 	if a == nil {
 		return ""
 	}

@@ -56,7 +56,7 @@ func Count(c Cluster) *Report {
 			r.Tolerates = tolerates
 		}
 		r.AnyMajority = r.AnyMajority || g.spareVotes() >= 0
-		r.Total += len(g.Partitions)
+		r.Total += g.All
 		r.Partitions = append(r.Partitions, g.underReplicated()...)
 
 		for _, v := range g.voters {
@@ -79,7 +79,7 @@ func Count(c Cluster) *Report {
 func (r *Report) fewestComplete() int {
 	var counts []int
 	for _, g := range r.groups {
-		if len(g.Partitions) > 0 {
+		if g.All > 0 {
 			counts = append(counts, g.count(func(v *replica) bool { return !v.Witness }))
 		}
 	}

@@ -7,25 +7,41 @@ import (
 	"testing"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/replica/replicastate"
 )
 
 const partitions = 5000
 
+// listedCatalog has one topic, in the order of its partitions.
+type listedCatalog []Partition
+
+func (c listedCatalog) List() []Partition { return c }
+
+func (c listedCatalog) Find(tp fsm.TP) (Partition, bool) {
+	if int(tp.Partition) >= len(c) || c[tp.Partition].TP != tp {
+		return Partition{}, false
+	}
+	return c[tp.Partition], true
+}
+
 // complete returns a cluster without faults. Node 1 leads, and group 1 has all partitions.
 func complete(nodes int32) *Cluster {
-	c := &Cluster{Groups: make([]Group, 2), Announced: make(map[int32]*monitor.Announcement), Current: true}
+	c := &Cluster{Groups: make([]Group, 2), Announced: make(map[int32]*announce.Announcement), Current: true}
+	var orders listedCatalog
 	for p := range int32(partitions) {
-		c.Groups[1].Partitions = append(c.Groups[1].Partitions, Partition{fsm.TP{Topic: 7, Partition: p}, "orders"})
+		orders = append(orders, Partition{TP: fsm.TP{Topic: 7, Partition: p}, Topic: "orders"})
 	}
+	c.Groups[0].Catalog = listedCatalog(nil)
+	c.Groups[1] = Group{OpenPartitions: fsm.OpenPartitions{All: partitions}, Catalog: orders}
 
 	for id := int32(1); id <= nodes; id++ {
 		c.Nodes = append(c.Nodes, Node{ID: id, Incarnation: "first"})
-		a := &monitor.Announcement{Node: id, Incarnation: "first", Broker: monitor.BrokerReport{Up: true}}
+		a := &announce.Announcement{Node: id, Incarnation: "first", Broker: announce.BrokerReport{Up: true}}
 		for g := range uint32(2) {
-			a.Groups = append(a.Groups, monitor.GroupReport{Group: g, Role: "follower", Leading: id == 1, Missing: &monitor.MissingReport{}})
+			a.Groups = append(a.Groups, announce.GroupReport{Group: g, Role: "follower", Leading: id == 1, Table: replicastate.Table{Others: replicastate.Ready}})
 		}
 		c.Announced[id] = a
 	}
@@ -46,19 +62,22 @@ func with(nodes int32, faults []fault) Cluster {
 func copies(id, first, end int32) fault {
 	return func(c *Cluster) {
 		rep := &c.Announced[id].Groups[1]
-		rep.Missing.Partitions = make(map[uint64][]int32)
-		for p := first; p < end; p++ {
-			rep.Incomplete++
-			rep.Missing.Partitions[7] = append(rep.Missing.Partitions[7], p)
-			rep.Offline = append(rep.Offline, apply.PartitionStatus{Topic: "orders", TopicID: 7, Partition: p, State: string(apply.StateCopying)})
+		states := make(map[fsm.TP]replicastate.State)
+		for n := first; n < end; n++ {
+			p := apply.PartitionStatus{Topic: "orders", TopicID: 7, Partition: n, State: replicastate.Copying}
+			states[p.TP()] = p.State
+			rep.Reasons = append(rep.Reasons, p)
 		}
-		rep.Offline = rep.Offline[:min(len(rep.Offline), 32)]
+		rep.Table = replicastate.TableOf(replicastate.Ready, states)
+		rep.Reasons = announce.WorstReasons(rep.Reasons)
 	}
 }
 
 func down(id int32) fault       { return func(c *Cluster) { delete(c.Announced, id) } }
 func brokerDown(id int32) fault { return func(c *Cluster) { c.Announced[id].Broker.Up = false } }
-func behind(id int32) fault     { return func(c *Cluster) { c.Announced[id].Groups[1].Missing.All = true } }
+func behind(id int32) fault {
+	return func(c *Cluster) { c.Announced[id].Groups[1].Table.Others = replicastate.Behind }
+}
 func excused(id int32) fault    { return func(c *Cluster) { c.Nodes[id-1].Excused = true } }
 func placed(ids ...int32) fault { return func(c *Cluster) { c.Groups[1].Placed = ids } }
 
@@ -69,14 +88,14 @@ func deaf(id int32, to ...int32) fault { return func(c *Cluster) { c.Nodes[id-1]
 // conflict makes a node report that its keys of the first partition differ from a peer's.
 func conflict(id, peer int32, incompleteReason bool) fault {
 	return func(c *Cluster) {
-		c.Announced[id].Recovery = &monitor.RecoveryReport{Scrub: repair.ScrubStatus{KeyConflicts: []repair.KeyConflict{{TopicID: 7, Node: peer, MissingLocally: incompleteReason}}}}
+		c.Announced[id].Recovery = &announce.RecoveryReport{Scrub: repair.ScrubStatus{KeyConflicts: []repair.KeyConflict{{TopicID: 7, Node: peer, MissingLocally: incompleteReason}}}}
 	}
 }
 
 func witness(id int32) fault {
 	return func(c *Cluster) {
 		c.Nodes[id-1].Witness = true
-		c.Announced[id].Broker = monitor.BrokerReport{Witness: true}
+		c.Announced[id].Broker = announce.BrokerReport{Witness: true}
 	}
 }
 
@@ -199,7 +218,8 @@ func TestOneCopy(t *testing.T) {
 
 func TestReportFromBeforeAnAdoptionDoesNotCount(t *testing.T) {
 	c := complete(3)
-	c.Groups[1].Adopted = []fsm.TP{{Topic: 7}}
+	c.Groups[1].Adopted = 1
+	c.Groups[1].Catalog.List()[0].Adopted = true
 	c.Announced[1].Groups[1].Adopted = 1
 
 	if r := Count(*c); r.Tolerates != 0 || r.LastReplica(1, 1) != "orders/0" {
@@ -210,8 +230,7 @@ func TestReportFromBeforeAnAdoptionDoesNotCount(t *testing.T) {
 func TestTopicThatIsBeingDeletedIsNotMissed(t *testing.T) {
 	c := complete(3)
 	rep := &c.Announced[2].Groups[1]
-	rep.Missing.Partitions = map[uint64][]int32{8: {0}}
-	rep.Offline = []apply.PartitionStatus{{Topic: "deleted", TopicID: 8, State: string(apply.StateClosed)}}
+	rep.Table.Listed = map[replicastate.State]replicastate.Set{replicastate.Closed: {8: {0}}}
 	if why := Count(*c).IncompleteReason(2); why != "" {
 		t.Errorf("node 2 %s", why)
 	}
@@ -219,5 +238,13 @@ func TestTopicThatIsBeingDeletedIsNotMissed(t *testing.T) {
 	c.Current = false
 	if Count(*c).IncompleteReason(2) == "" {
 		t.Error("an old catalog may only lack the topic, and yet node 2 counts as complete")
+	}
+}
+
+func TestHealthyClusterIsCountedWithoutItsPartitions(t *testing.T) {
+	c := complete(3)
+	c.Groups[1].Catalog = nil
+	if r := Count(*c); r.Tolerates != 1 || r.Total != partitions {
+		t.Errorf("it tolerates %d failures, with %d partitions", r.Tolerates, r.Total)
 	}
 }

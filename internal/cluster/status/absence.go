@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/sys/progress"
 	"lockstep/transport"
 )
@@ -30,7 +30,7 @@ type Absence struct {
 }
 
 // absence describes an unreachable node. It returns nil if the node has an unexpired announcement.
-func (r *Reporter) absence(id int32, announced map[int32]*monitor.Announcement) *Absence {
+func (r *Reporter) absence(id int32, announced map[int32]*announce.Announcement) *Absence {
 	if announced[id] != nil {
 		return nil
 	}

@@ -7,14 +7,14 @@ import (
 	"slices"
 	"strings"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/sys/finding"
 )
 
 // addWrongAddresses reports nodes that advertise an address which belongs to something else. It only compares addresses and dials
 // none, because an address may lead somewhere else for a client than for a node. last has each node's newest announcement, however
 // old.
-func (s *Cluster) addWrongAddresses(announced, last map[int32]*monitor.Announcement) {
+func (s *Cluster) addWrongAddresses(announced, last map[int32]*announce.Announcement) {
 	var live, down []advertiser
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
@@ -39,7 +39,7 @@ const aListenerOf = "a listener of"
 // advertiser is a node, with the ports that it announces.
 type advertiser struct {
 	*Node
-	ports monitor.Ports
+	ports announce.Ports
 }
 
 // whyWrong describes what else uses the advertised address of a listener. It returns "" if no conflict is known.

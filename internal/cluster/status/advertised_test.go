@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 )
 
 // advertising is a node with one listener.
@@ -16,15 +16,15 @@ type advertising struct {
 
 func wrongAddressesOf(all ...advertising) (texts []string) {
 	var nodes []Node
-	announced, last := make(map[int32]*monitor.Announcement), make(map[int32]*monitor.Announcement)
+	announced, last := make(map[int32]*announce.Announcement), make(map[int32]*announce.Announcement)
 	for i, n := range all {
 		id := int32(i + 1)
 		nodes = append(nodes, Node{ID: id, Raft: fmt.Sprintf("%s:740%d", n.host, id), Admin: fmt.Sprintf("https://%s:750%d", n.host, id),
 			Kafka: map[string]string{"A": n.advertises}})
 
-		last[id] = new(monitor.Announcement)
+		last[id] = new(announce.Announcement)
 		if !n.older {
-			last[id].Ports = monitor.Ports{Listeners: map[string]string{"A": n.binds}, Broker: []string{fmt.Sprintf("127.0.0.1:1909%d", id), n.host + ":29092"}}
+			last[id].Ports = announce.Ports{Listeners: map[string]string{"A": n.binds}, Broker: []string{fmt.Sprintf("127.0.0.1:1909%d", id), n.host + ":29092"}}
 		}
 		if !n.down {
 			announced[id] = last[id]

@@ -4,12 +4,12 @@ import (
 	"slices"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/sys/finding"
 )
 
 // addAuthorizers reports the brokers that have no authorizer, although the cluster requires one or another broker has one.
-func (s *Cluster) addAuthorizers(state fsm.Authorizer, brokers monitor.BrokerAuthorizers) {
+func (s *Cluster) addAuthorizers(state fsm.Authorizer, brokers announce.BrokerAuthorizers) {
 	s.Authorizer = state
 	switch state {
 	case fsm.AuthorizerAdding:

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/words"
 )
@@ -14,7 +14,7 @@ import (
 // its node commits what it allows. A node that announces no settings is not compared.
 //
 // A difference is only a warning, because Kafka hides the values, and the brokers must differ during a rolling change.
-func (s *Cluster) addAuthorizerSettings(announced map[int32]*monitor.Announcement) {
+func (s *Cluster) addAuthorizerSettings(announced map[int32]*announce.Announcement) {
 	with, without := make(map[string][]int32), make(map[string][]int32)
 	for _, id := range slices.Sorted(maps.Keys(announced)) {
 		b := announced[id].Broker

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/progress"
 )
@@ -68,9 +68,9 @@ func (b *Backup) String() string {
 }
 
 // addBackup adds only warnings, never problems: an unreachable store must not block a rolling restart.
-func (s *Cluster) addBackup(announced map[int32]*monitor.Announcement, uploader int32, now time.Time) {
-	var newest monitor.BackupReport
-	reports := make(map[int32]monitor.BackupReport)
+func (s *Cluster) addBackup(announced map[int32]*announce.Announcement, uploader int32, now time.Time) {
+	var newest announce.BackupReport
+	reports := make(map[int32]announce.BackupReport)
 	for _, id := range slices.Sorted(maps.Keys(announced)) {
 		s.addRestore(id, announced[id].Restore)
 		r := announced[id].Backup
@@ -112,7 +112,7 @@ func (s *Cluster) addBackup(announced map[int32]*monitor.Announcement, uploader 
 }
 
 // warnings returns the warnings in the uploading node's report. Each continues the words "the backup ".
-func (b *Backup) warnings(r monitor.BackupReport) (all []finding.Finding) {
+func (b *Backup) warnings(r announce.BackupReport) (all []finding.Finding) {
 	switch late := b.Age > (lateAfter + time.Duration(r.IntervalMs)*time.Millisecond).Seconds(); {
 	case late && !b.ReadOnly:
 		all = append(all, finding.New(finding.BackupFailing, "has had no complete point for %s: %s", progress.Seconds(b.Age), cmp.Or(b.Problem, "the store is too slow, or does not respond")))
@@ -138,7 +138,7 @@ func (b *Backup) warnings(r monitor.BackupReport) (all []finding.Finding) {
 	return all
 }
 
-func storeWarnings(r monitor.BackupReport) (all []finding.Finding) {
+func storeWarnings(r announce.BackupReport) (all []finding.Finding) {
 	const keep = "keep that folder as long as it may be needed, and then remove it from the store"
 	if r.Undeleted != "" {
 		all = append(all, finding.New(finding.BackupStore, "cannot delete its old generations: %s", r.Undeleted))
@@ -155,7 +155,7 @@ func storeWarnings(r monitor.BackupReport) (all []finding.Finding) {
 }
 
 // nodeBackupWarnings returns per-node warnings. A node that cannot reach the store is named only if the uploader can.
-func nodeBackupWarnings(reports map[int32]monitor.BackupReport, reached bool) (all []finding.Finding) {
+func nodeBackupWarnings(reports map[int32]announce.BackupReport, reached bool) (all []finding.Finding) {
 	var keys []string
 	distinct := make(map[string]bool)
 	for _, id := range slices.Sorted(maps.Keys(reports)) {
@@ -178,7 +178,7 @@ func nodeBackupWarnings(reports map[int32]monitor.BackupReport, reached bool) (a
 	return all
 }
 
-func (s *Cluster) addRestore(id int32, r *monitor.RestoreReport) {
+func (s *Cluster) addRestore(id int32, r *announce.RestoreReport) {
 	if r == nil {
 		return
 	}

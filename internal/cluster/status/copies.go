@@ -1,13 +1,13 @@
 package status
 
 import (
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/progress"
 )
 
 // copyTimeLeft returns how long a node's copies will take, in words.
-func copyTimeLeft(a *monitor.Announcement) string {
+func copyTimeLeft(a *announce.Announcement) string {
 	if a.Recovery == nil || a.Recovery.Copy == nil {
 		return "time left unknown"
 	}
@@ -15,15 +15,15 @@ func copyTimeLeft(a *monitor.Announcement) string {
 }
 
 // copyCause explains a broker's lag in a Raft group by the copies that it is receiving. It returns "" if there are none.
-func copyCause(a *monitor.Announcement, group uint32) string {
-	if !monitor.HasBroker(a) || !a.Groups[group].Copies() {
+func copyCause(a *announce.Announcement, group uint32) string {
+	if !announce.HasBroker(a) || !a.Groups[group].Copies() {
 		return ""
 	}
 	return "it copies partitions from another broker (" + copyTimeLeft(a) + ")"
 }
 
 // addSpool reports on a node's spool, which holds new records in data_dir until a copy ends. a is nil if the node is unreachable.
-func (s *Cluster) addSpool(a *monitor.Announcement, announced map[int32]*monitor.Announcement) {
+func (s *Cluster) addSpool(a *announce.Announcement, announced map[int32]*announce.Announcement) {
 	if a == nil {
 		return
 	}
@@ -35,7 +35,7 @@ func (s *Cluster) addSpool(a *monitor.Announcement, announced map[int32]*monitor
 			continue
 		}
 
-		switch held := len(monitor.HeldForSpool(rep.Group, a.Node, announced)); {
+		switch held := len(announce.HeldForSpool(rep.Group, a.Node, announced)); {
 		case spool.Error != "":
 			s.add(finding.New(finding.SpoolFails, "node %d cannot write its spool, so the log of Raft group %d grows until its copies end (%s): %s",
 				a.Node, rep.Group, copyTimeLeft(a), spool.Error).At(a.Node))

@@ -5,8 +5,9 @@ import (
 	"testing"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/replicastate"
 )
 
 func TestCopyIsNamedAsTheCause(t *testing.T) {
@@ -15,10 +16,10 @@ func TestCopyIsNamedAsTheCause(t *testing.T) {
 		"wait until node 2 has copied them (about 90 s left)": {Bytes: 11, Limit: 10, Full: []fsm.TP{{Topic: 1}}},
 		"until its copies end (about 90 s left): no space":    {Error: "no space"},
 	} {
-		copies := monitor.GroupReport{Offline: []apply.PartitionStatus{{State: string(apply.StateCopying)}}, Log: monitor.GroupLogReport{Spool: &spool}}
-		announced := map[int32]*monitor.Announcement{
-			1: {Node: 1, Groups: []monitor.GroupReport{{Leading: true, Servers: map[int32]bool{1: true, 2: true}}}},
-			2: {Node: 2, Groups: []monitor.GroupReport{copies}, Recovery: &monitor.RecoveryReport{Copy: &monitor.CopyReport{Seconds: 90}}},
+		copies := announce.GroupReport{Table: replicastate.Table{Others: replicastate.Copying}, Log: announce.GroupLogReport{Spool: &spool}}
+		announced := map[int32]*announce.Announcement{
+			1: {Node: 1, Groups: []announce.GroupReport{{Leading: true, Servers: map[int32]bool{1: true, 2: true}}}},
+			2: {Node: 2, Groups: []announce.GroupReport{copies}, Recovery: &announce.RecoveryReport{Copy: &announce.CopyReport{Seconds: 90}}},
 		}
 
 		var s Cluster

@@ -6,14 +6,14 @@ import (
 	"slices"
 	"strings"
 
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/diskspace"
-	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/progress"
 )
 
 // addDisks reports the disks that have reached disk.reserve, or will within a day.
-func (s *Cluster) addDisks(announced map[int32]*monitor.Announcement) {
+func (s *Cluster) addDisks(announced map[int32]*announce.Announcement) {
 	var low []string
 	var first *diskspace.Report // the disk that is low, or will be first
 	disks, soon := 0, 0
@@ -40,7 +40,7 @@ func (s *Cluster) addDisks(announced map[int32]*monitor.Announcement) {
 	lowText := fmt.Sprintf("%d of %d disks have reached disk.reserve (%s)", len(low), disks, strings.Join(low, ", "))
 	switch {
 	case first == nil:
-	case monitor.DisksFull(announced):
+	case announce.DisksFull(announced):
 		s.add(finding.New(finding.ProducersRefused, "producers are refused: %s%s", lowText, largest(first)))
 	case len(low) > 0:
 		s.add(finding.New(finding.DisksFilling, "%s%s", lowText, largest(first)))

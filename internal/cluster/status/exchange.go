@@ -3,7 +3,7 @@ package status
 import (
 	"fmt"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/sys/finding"
 )
 
@@ -13,12 +13,12 @@ var partsOfAnExchange = []finding.Kind{finding.BrokerDown, finding.Copying, find
 // drainedFinding reports a drained node. Because lockstep undrain cancels a broker exchange, the finding advises it directly only if
 // the node is known to have no exchange.
 func drainedFinding(n *Node) finding.Finding {
-	if n.Exchange == monitor.ExchangeRunning {
+	if n.Exchange == announce.ExchangeRunning {
 		return finding.New(finding.Exchanging, "node %d is drained, because its broker is being exchanged", n.ID).At(n.ID)
 	}
 
 	f := finding.New(finding.Drained, "node %d is drained, and leads only if no other node can", n.ID).At(n.ID)
-	if n.Exchange == monitor.ExchangeNone {
+	if n.Exchange == announce.ExchangeNone {
 		return f.WithNext("when its maintenance is over, run lockstep undrain %d", n.ID)
 	}
 

@@ -5,31 +5,31 @@ import (
 	"strings"
 	"testing"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/sys/finding"
 )
 
 func TestAdviceForADrainedNode(t *testing.T) {
 	brokerDown := func(n *Node) { n.Broker = Broker{State: "down", Fault: finding.BrokerDown} }
-	filled := func(n *Node) { n.Recovery = &monitor.RecoveryReport{Copy: &monitor.CopyReport{}} }
+	filled := func(n *Node) { n.Recovery = &announce.RecoveryReport{Copy: &announce.CopyReport{}} }
 	nodeDown := func(n *Node) {
 		n.Alive = false
 		n.Absence = &Absence{Seconds: 30}
 	}
 
 	for name, c := range map[string]struct {
-		exchange monitor.ExchangeState
+		exchange announce.ExchangeState
 		state    func(*Node)
 		shown    []finding.Kind
 		next     string // of the last one
 	}{
-		"maintenance":      {monitor.ExchangeNone, nil, []finding.Kind{finding.Drained}, "is over, run lockstep undrain 2"},
-		"and no broker":    {monitor.ExchangeNone, brokerDown, []finding.Kind{finding.BrokerDown, finding.Drained}, "undrain 2"},
-		"an older release": {monitor.ExchangeUnknown, nil, []finding.Kind{finding.Drained}, "is over, run lockstep exchange finish"},
-		"begun":            {monitor.ExchangeRunning, nil, []finding.Kind{finding.Exchanging}, "repeat lockstep exchange begin"},
-		"between brokers":  {monitor.ExchangeRunning, brokerDown, []finding.Kind{finding.BrokerDown}, "start the new broker"},
-		"being filled":     {monitor.ExchangeRunning, filled, []finding.Kind{finding.Copying}, "run lockstep exchange finish"},
-		"the node is down": {monitor.ExchangeRunning, nodeDown, []finding.Kind{finding.NodeDown, finding.Exchanging}, "run lockstep exchange finish"},
+		"maintenance":      {announce.ExchangeNone, nil, []finding.Kind{finding.Drained}, "is over, run lockstep undrain 2"},
+		"and no broker":    {announce.ExchangeNone, brokerDown, []finding.Kind{finding.BrokerDown, finding.Drained}, "undrain 2"},
+		"an older release": {announce.ExchangeUnknown, nil, []finding.Kind{finding.Drained}, "is over, run lockstep exchange finish"},
+		"begun":            {announce.ExchangeRunning, nil, []finding.Kind{finding.Exchanging}, "repeat lockstep exchange begin"},
+		"between brokers":  {announce.ExchangeRunning, brokerDown, []finding.Kind{finding.BrokerDown}, "start the new broker"},
+		"being filled":     {announce.ExchangeRunning, filled, []finding.Kind{finding.Copying}, "run lockstep exchange finish"},
+		"the node is down": {announce.ExchangeRunning, nodeDown, []finding.Kind{finding.NodeDown, finding.Exchanging}, "run lockstep exchange finish"},
 	} {
 		s := Cluster{NodeID: 1}
 		for id := range int32(3) {
@@ -51,7 +51,7 @@ func TestAdviceForADrainedNode(t *testing.T) {
 		if !slices.EqualFunc(shown, c.shown, isOfKind) || !strings.Contains(shown[len(shown)-1].Next, c.next) {
 			t.Fatalf("%s: %+v", name, shown)
 		}
-		if c.exchange != monitor.ExchangeRunning {
+		if c.exchange != announce.ExchangeRunning {
 			continue
 		}
 

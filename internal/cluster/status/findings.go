@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/sys/advice"
 	"lockstep/internal/sys/finding"
 )
@@ -99,7 +99,7 @@ func (s *Cluster) conclude() {
 
 // addAnnounced adds the findings that the nodes announce about themselves. If several nodes announce the same finding, it is shown
 // once, with the list of those nodes.
-func (s *Cluster) addAnnounced(announced map[int32]*monitor.Announcement) {
+func (s *Cluster) addAnnounced(announced map[int32]*announce.Announcement) {
 	ids := slices.Sorted(maps.Keys(announced))
 	findingsByNode := make(map[int32][]finding.Finding)
 	for _, id := range ids {

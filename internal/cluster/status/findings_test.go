@@ -7,9 +7,10 @@ import (
 	"testing"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/safety"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/sys/finding"
 )
 
@@ -33,7 +34,7 @@ func shownKinds(s *Cluster) string {
 func TestMissingAuthorizerIsPutBack(t *testing.T) {
 	for _, state := range []fsm.Authorizer{"", fsm.AuthorizerRequired, fsm.AuthorizerAdding} {
 		s := threeWellNodes()
-		s.addAuthorizers(state, monitor.BrokerAuthorizers{With: []int32{1, 2}, Without: []int32{3}})
+		s.addAuthorizers(state, announce.BrokerAuthorizers{With: []int32{1, 2}, Without: []int32{3}})
 		s.conclude()
 
 		for _, f := range s.Shown() {
@@ -71,8 +72,8 @@ func TestOnlyNodesAndReplicasHoldMaintenance(t *testing.T) {
 func TestNothingIsShownTwice(t *testing.T) {
 	s := threeWellNodes()
 	s.Nodes[1] = Node{ID: 2}
-	expires := &monitor.Announcement{Findings: monitor.Findings{All: []finding.Finding{finding.New(finding.CertificateExpires, "the CA expires")}}}
-	s.addAnnounced(map[int32]*monitor.Announcement{1: expires, 3: expires})
+	expires := &announce.Announcement{Findings: announce.Findings{All: []finding.Finding{finding.New(finding.CertificateExpires, "the CA expires")}}}
+	s.addAnnounced(map[int32]*announce.Announcement{1: expires, 3: expires})
 	s.addCauses()
 	s.addProblems(&s.Nodes[1])
 	s.add(finding.New(finding.ReplicaIncomplete, "of the dead node").At(2))
@@ -118,9 +119,9 @@ func TestQuarantineAdvisesNoRebuildOnDoubtfulWords(t *testing.T) {
 		"an older node's conflict": {"corrupt: a checksum", "the brokers differ in the last values of its keys"},
 	} {
 		s := threeWellNodes()
-		s.Groups[0].Members = []Replica{{Node: 3, Offline: []apply.PartitionStatus{{Topic: "t", State: string(apply.StateQuarantined), Reason: c.quarantine}}}}
+		s.Groups[0].Members = []Replica{{Node: 3, Offline: []apply.PartitionStatus{{Topic: "t", State: replicastate.Quarantined, Reason: c.quarantine}}}}
 		if c.rebuild != "" {
-			s.Nodes[2].Rebuilds = []monitor.RebuildStatus{{Topic: "t", Stage: monitor.StageRequest, Reason: c.rebuild}}
+			s.Nodes[2].Rebuilds = []announce.RebuildStatus{{Topic: "t", Stage: announce.StageRequest, Reason: c.rebuild}}
 		}
 		if f := s.nodeCause(&s.Nodes[2]); f.Kind != finding.BadReplica || strings.Contains(f.Next, "rebuild") {
 			t.Errorf("%s: %s", name, f)

@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 )
 
 // FloatingAddress says which of the running nodes hold a floating address.
@@ -26,7 +26,7 @@ func (a FloatingAddress) String() string {
 }
 
 // floatingAddresses lists the floating addresses with their holders. own is this node's announcement, and may be nil.
-func (r *Reporter) floatingAddresses(own *monitor.Announcement) (all []FloatingAddress) {
+func (r *Reporter) floatingAddresses(own *announce.Announcement) (all []FloatingAddress) {
 	reports := r.monitor.FloatingReports()
 	if own != nil && own.Floating != nil {
 		reports[r.self] = own.Floating

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/sys/finding"
 )
 
@@ -19,9 +19,9 @@ type joinWait struct {
 }
 
 // joinWaitOf reads what a joining node waits for from the reports of the groups' leaders.
-func (r *Reporter) joinWaitOf(id int32, announced map[int32]*monitor.Announcement) (w joinWait) {
+func (r *Reporter) joinWaitOf(id int32, announced map[int32]*announce.Announcement) (w joinWait) {
 	a := announced[id]
-	w.copied = monitor.HasBroker(a) || a.IsWitness() && monitor.CanVote(a)
+	w.copied = announce.HasBroker(a) || a.IsWitness() && announce.CanVote(a)
 	if a.IsWitness() {
 		w.witness = id
 	}
@@ -34,15 +34,15 @@ func (r *Reporter) joinWaitOf(id int32, announced map[int32]*monitor.Announcemen
 		}
 
 		replica := a.Replica(g.ID)
-		w.copied = w.copied && replica.Follows() && replica.Has(monitor.DueIndex(g.ID, announced))
-		if leader, report := monitor.AnnouncedLeader(g.ID, announced); report != nil && leader != id && countVoters(report) == 1 {
+		w.copied = w.copied && replica.Follows() && replica.Has(announce.DueIndex(g.ID, announced))
+		if leader, report := announce.AnnouncedLeader(g.ID, announced); report != nil && leader != id && countVoters(report) == 1 {
 			w.partners = slices.DeleteFunc(expected, func(other int32) bool { return other == id || other == leader })
 		}
 	}
 	return w
 }
 
-func countVoters(report *monitor.GroupReport) (voters int) {
+func countVoters(report *announce.GroupReport) (voters int) {
 	for _, votes := range report.Servers {
 		if votes {
 			voters++

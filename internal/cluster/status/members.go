@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 )
 
 // Member is a node's report on one member, for lockstep members list.
@@ -18,7 +18,7 @@ type Member struct {
 	Excused     bool   `json:"excused,omitempty"`
 	Drained     bool   `json:"drained,omitempty"`
 	// Exchange is empty unless the node is drained.
-	Exchange monitor.ExchangeState `json:"exchange,omitempty"`
+	Exchange announce.ExchangeState `json:"exchange,omitempty"`
 	// Leads, Votes and Learns are the groups in which the node is the leader, a voter or a
 	// learner.
 	Leads  []uint32 `json:"leads,omitempty"`
@@ -59,7 +59,7 @@ func (r *Reporter) Members() []Member {
 			}
 		}
 		if m.Drained {
-			m.Exchange = monitor.ExchangeOf(id, r.monitor.LastAnnouncements())
+			m.Exchange = announce.ExchangeOf(id, r.monitor.LastAnnouncements())
 		}
 		if a := announced[id]; a != nil {
 			m.Alive = true
@@ -84,8 +84,8 @@ func (r *Reporter) Members() []Member {
 }
 
 // addGroup adds what the leader of a group reports on its members.
-func addGroup(out []Member, group uint32, announced map[int32]*monitor.Announcement) {
-	var lead *monitor.GroupReport
+func addGroup(out []Member, group uint32, announced map[int32]*announce.Announcement) {
+	var lead *announce.GroupReport
 	for _, a := range announced {
 		if rep := &a.Groups[group]; rep.Leading && (lead == nil || rep.Term > lead.Term) {
 			lead = rep
@@ -114,6 +114,6 @@ func addGroup(out []Member, group uint32, announced map[int32]*monitor.Announcem
 		if rep.BrokerIndex < lead.AppliedIndex {
 			m.Lag += lead.AppliedIndex - rep.BrokerIndex
 		}
-		m.Incomplete += rep.Incomplete
+		m.Incomplete += rep.Table.Damaged()
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/safety"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/sys/advice"
@@ -29,7 +29,7 @@ func (s *Cluster) addNodeCause(n *Node) {
 		return
 	}
 
-	isOfExchange := n.Exchange == monitor.ExchangeRunning && slices.Contains(partsOfAnExchange, f.Kind)
+	isOfExchange := n.Exchange == announce.ExchangeRunning && slices.Contains(partsOfAnExchange, f.Kind)
 	if isOfExchange {
 		f = duringExchange(n, f)
 	}

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 )
 
 // NodeState is a node's liveness, as seen by the node that serves the status request.
@@ -35,7 +35,7 @@ func nodeState(alive, stopping bool, heard, gone, now time.Time) NodeState {
 }
 
 // addState adds the fields that this node derives, rather than the peer reports.
-func (r *Reporter) addState(n *Node, report *monitor.Announcement, coordinator int32) {
+func (r *Reporter) addState(n *Node, report *announce.Announcement, coordinator int32) {
 	now, heard := time.Now(), r.monitor.Heard(n.ID)
 	n.Silent = -1
 	if !heard.IsZero() {

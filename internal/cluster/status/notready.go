@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/safety"
 )
 
@@ -41,7 +41,7 @@ func (r *Reporter) NotReadyReasons() (s NotReadyReasons) {
 	if why := safety.RestartObstacle(own); why != "" {
 		s.Restart = errors.New(why)
 	}
-	published, _ := r.monitor.Published()
+	published, _ := r.views.Published()
 	if why := safety.Count(safety.Observe(r.node, announced, published.View.CatalogReady)).IncompleteReason(r.self); why != "" {
 		s.Replicas = fmt.Errorf("node %d %s", r.self, why)
 	}
@@ -50,7 +50,7 @@ func (r *Reporter) NotReadyReasons() (s NotReadyReasons) {
 		if p := places[g.ID]; p != nil && !p.Includes(r.self) {
 			continue
 		}
-		leader, lead := monitor.AnnouncedLeader(g.ID, announced)
+		leader, lead := announce.AnnouncedLeader(g.ID, announced)
 		switch {
 		case lead == nil || g.Leader.Get() != leader:
 			note(&s.Votes, fmt.Errorf("it follows no leader in Raft group %d", g.ID))
@@ -63,7 +63,7 @@ func (r *Reporter) NotReadyReasons() (s NotReadyReasons) {
 	return s
 }
 
-func (r *Reporter) membershipReason(own *monitor.Announcement) error {
+func (r *Reporter) membershipReason(own *announce.Announcement) error {
 	_, nodes := r.node.CatalogNodes()
 	switch n := nodes[r.self]; {
 	case own.Stopping:
@@ -82,7 +82,7 @@ func (r *Reporter) membershipReason(own *monitor.Announcement) error {
 
 // peersReason names a node whose announcements reach the others but not this node. After a restart at a new address, a peer may
 // dial the old one until its DNS cache expires.
-func (r *Reporter) peersReason(announced map[int32]*monitor.Announcement) error {
+func (r *Reporter) peersReason(announced map[int32]*announce.Announcement) error {
 	for _, id := range slices.Sorted(maps.Keys(announced)) {
 		for _, heard := range announced[id].Hears {
 			if announced[heard] == nil {

@@ -10,6 +10,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/cluster/fitness"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -44,7 +45,7 @@ func TestReplacedNodeCannotStandInYet(t *testing.T) {
 
 		m := r.Join(3, r.NewNode(3))
 		m.Applier.Edit(func() {
-			m.Applier.Trouble[1] = []apply.PartitionStatus{{Topic: "t", Partition: 2, State: string(apply.StateCopying)}}
+			m.Applier.Trouble[1] = []apply.PartitionStatus{{Topic: "t", Partition: 2, State: replicastate.Copying}}
 		})
 		m.Cluster.Open()
 		if err := m.Node.Open(); err != nil {

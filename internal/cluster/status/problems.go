@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply/topics"
 	"lockstep/internal/sys/finding"
@@ -38,7 +38,7 @@ func (s *Cluster) addProblems(n *Node) {
 }
 
 // addFormerTopics reports a broker with topics of an earlier cluster. a is nil if the node is unreachable.
-func (s *Cluster) addFormerTopics(a *monitor.Announcement) {
+func (s *Cluster) addFormerTopics(a *announce.Announcement) {
 	if a == nil {
 		return
 	}
@@ -88,7 +88,7 @@ func (r *Replica) lagProblem(group uint32) string {
 }
 
 // addFullLog reports a node with a full Raft log, and says whether producers wait for it. a is nil if the node is unreachable.
-func (s *Cluster) addFullLog(a *monitor.Announcement, announced map[int32]*monitor.Announcement) {
+func (s *Cluster) addFullLog(a *announce.Announcement, announced map[int32]*announce.Announcement) {
 	if a == nil {
 		return
 	}
@@ -100,7 +100,7 @@ func (s *Cluster) addFullLog(a *monitor.Announcement, announced map[int32]*monit
 		if r := a.Room(rep.Group); r == nil || r.Bytes >= 0 {
 			continue
 		}
-		_, leader := monitor.AnnouncedLeader(rep.Group, announced)
+		_, leader := announce.AnnouncedLeader(rep.Group, announced)
 		copying = cmp.Or(copying, copyCause(a, rep.Group))
 		full, leads = true, leads || rep.Leading
 		needed = needed || leader != nil && slices.Contains(leader.Log.FullFollowers, a.Node)
@@ -124,18 +124,18 @@ func (s *Cluster) addFullLog(a *monitor.Announcement, announced map[int32]*monit
 }
 
 // addRecovery reports a node that fails to fsync its broker's logs.
-func (s *Cluster) addRecovery(id int32, r *monitor.RecoveryReport) {
+func (s *Cluster) addRecovery(id int32, r *announce.RecoveryReport) {
 	if r != nil && r.Unflushed {
 		s.add(finding.New(finding.FlushFails, "node %d cannot flush its broker's log directories, and assumes that records older than broker.trust_after are on disk", id).At(id))
 	}
 }
 
 // addLevelProblem says why no client is served. Call it only while the catalog is current and below fsm.MinServingLevel.
-func (s *Cluster) addLevelProblem(n *raftnode.Node, announced map[int32]*monitor.Announcement) {
+func (s *Cluster) addLevelProblem(n *raftnode.Node, announced map[int32]*announce.Announcement) {
 	f := finding.New(finding.OldRelease, "no client is served until the cluster has feature level %d", fsm.MinServingLevel).
 		WithNext("run this release on every node that is up, and wait: the level rises by itself, without a member that stays down for 10 s")
 	_, nodes := n.CatalogNodes()
-	if level, why := monitor.CommonFeatureLevel(n, nodes, announced); level < fsm.MinServingLevel {
+	if level, why := announce.CommonFeatureLevel(n, nodes, announced); level < fsm.MinServingLevel {
 		f.What += ": " + why
 	}
 	s.add(f)
@@ -143,7 +143,7 @@ func (s *Cluster) addLevelProblem(n *raftnode.Node, announced map[int32]*monitor
 
 // addBrokenLinks reports pairs of running nodes in which one receives no announcements from the other. It skips nodes that do not
 // take part in the cluster, because members deliberately send them none.
-func (s *Cluster) addBrokenLinks(announced map[int32]*monitor.Announcement) {
+func (s *Cluster) addBrokenLinks(announced map[int32]*announce.Announcement) {
 	ids := slices.Sorted(maps.Keys(announced))
 	for _, id := range ids {
 		for _, other := range ids {
@@ -156,7 +156,7 @@ func (s *Cluster) addBrokenLinks(announced map[int32]*monitor.Announcement) {
 
 // addSharedBrokers detects nodes that are configured with the same broker. It compares the brokers' topic ids, which are random;
 // topic names and cluster ids may be equal on different brokers.
-func (s *Cluster) addSharedBrokers(announced map[int32]*monitor.Announcement) {
+func (s *Cluster) addSharedBrokers(announced map[int32]*announce.Announcement) {
 	ids := slices.Sorted(maps.Keys(announced))
 	for i, a := range ids {
 		for _, b := range ids[i+1:] {

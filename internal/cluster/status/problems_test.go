@@ -4,17 +4,17 @@ import (
 	"strings"
 	"testing"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/safety"
 	"lockstep/internal/replica/apply/topics"
 )
 
 // Two nodes with one broker are distinguished from two brokers with the same topics.
 func TestNodesWithOneBroker(t *testing.T) {
-	with := func(topics ...topics.Bound) *monitor.Announcement {
-		return &monitor.Announcement{Broker: monitor.BrokerReport{Topics: topics}}
+	with := func(topics ...topics.Bound) *announce.Announcement {
+		return &announce.Announcement{Broker: announce.BrokerReport{Topics: topics}}
 	}
-	sharedBrokers := func(announced map[int32]*monitor.Announcement) []string {
+	sharedBrokers := func(announced map[int32]*announce.Announcement) []string {
 		var s Cluster
 		s.addSharedBrokers(announced)
 		return s.Problems
@@ -22,13 +22,13 @@ func TestNodesWithOneBroker(t *testing.T) {
 
 	a, b := topics.Bound{ID: 1, Name: "orders", UUID: "aa"}, topics.Bound{ID: 1, Name: "orders", UUID: "bb"}
 	other := topics.Bound{ID: 2, Name: "other", UUID: "cc"}
-	if got := sharedBrokers(map[int32]*monitor.Announcement{1: with(a), 2: with(b), 3: with()}); len(got) != 0 {
+	if got := sharedBrokers(map[int32]*announce.Announcement{1: with(a), 2: with(b), 3: with()}); len(got) != 0 {
 		t.Errorf("three brokers: %q", got)
 	}
-	if got := sharedBrokers(map[int32]*monitor.Announcement{1: with(other, a), 2: with(other, b)}); len(got) != 0 {
+	if got := sharedBrokers(map[int32]*announce.Announcement{1: with(other, a), 2: with(other, b)}); len(got) != 0 {
 		t.Errorf("two brokers that were copied from one disk: %q", got)
 	}
-	got := sharedBrokers(map[int32]*monitor.Announcement{1: with(a), 2: with(b, other), 3: with(other)})
+	got := sharedBrokers(map[int32]*announce.Announcement{1: with(a), 2: with(b, other), 3: with(other)})
 	if len(got) != 1 || !strings.Contains(got[0], "nodes 2 and 3 have the same broker (topic other") {
 		t.Errorf("two of three share one: %q", got)
 	}
@@ -38,11 +38,11 @@ func TestNodesWithOneBroker(t *testing.T) {
 func TestFailedFlushIsAProblemForAsLongAsItLasts(t *testing.T) {
 	t.Parallel()
 	var s Cluster
-	s.addRecovery(1, &monitor.RecoveryReport{FlushErrors: 3})
+	s.addRecovery(1, &announce.RecoveryReport{FlushErrors: 3})
 	if len(s.Problems) != 0 {
 		t.Errorf("flushes go well again, and the problems are %q", s.Problems)
 	}
-	s.addRecovery(1, &monitor.RecoveryReport{FlushErrors: 3, Unflushed: true})
+	s.addRecovery(1, &announce.RecoveryReport{FlushErrors: 3, Unflushed: true})
 	if len(s.Problems) != 1 {
 		t.Errorf("the newest flush failed, and the problems are %q", s.Problems)
 	}
@@ -60,10 +60,10 @@ func TestStoppingAndExcusedNodesAreProblems(t *testing.T) {
 }
 
 func TestOnlyOverdueEntriesAreALagProblem(t *testing.T) {
-	at := func(index uint64) *monitor.Announcement {
-		return &monitor.Announcement{Groups: []monitor.GroupReport{{Role: "follower", AppliedIndex: index, BrokerIndex: index, DueIndex: 4000}}}
+	at := func(index uint64) *announce.Announcement {
+		return &announce.Announcement{Groups: []announce.GroupReport{{Role: "follower", AppliedIndex: index, BrokerIndex: index, DueIndex: 4000}}}
 	}
-	g := groupStatus(0, 1, map[int32]*monitor.Announcement{1: at(10_000), 2: at(9500), 3: at(3000)})
+	g := groupStatus(0, 1, map[int32]*announce.Announcement{1: at(10_000), 2: at(9500), 3: at(3000)})
 
 	var s Cluster
 	s.addGroupProblems(&g)

@@ -6,9 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/sys/advice"
 	"lockstep/internal/sys/finding"
 )
@@ -37,9 +38,9 @@ func (s *Cluster) quarantineCause(n *Node) finding.Finding {
 	f.What += "; rebuild of " + r.Topic + ": " + rebuildText(r)
 	switch {
 	case next != "":
-	case r.Stage == monitor.StageRequest:
+	case r.Stage == announce.StageRequest:
 		return f // without a step in the reason, the request could decide a conflict
-	case r.Stage == monitor.StageFrozen:
+	case r.Stage == announce.StageFrozen:
 		next = "keep that broker's data, and run lockstep verify; only if another node has a correct replica, " + advice.Rebuild(r.Topic, "--force")
 	default:
 		next = "the node rebuilds the topic by itself: wait with lockstep status --wait 24h"
@@ -51,16 +52,16 @@ func (s *Cluster) quarantineCause(n *Node) finding.Finding {
 	return f.WithNext("%s", next)
 }
 
-func needsOperator(r monitor.RebuildStatus) bool {
+func needsOperator(r announce.RebuildStatus) bool {
 	_, next := advice.Split(r.Reason)
-	return next != "" || r.Stage == monitor.StageRequest || r.Stage == monitor.StageFrozen
+	return next != "" || r.Stage == announce.StageRequest || r.Stage == announce.StageFrozen
 }
 
 // quarantinedOn returns the quarantined partitions that a node has announced. Those lists are capped.
 func (s *Cluster) quarantinedOn(n *Node) (all []apply.PartitionStatus) {
 	for _, m := range s.replicasOf(n) {
 		for _, p := range m.Offline {
-			if p.State == string(apply.StateQuarantined) {
+			if p.State == replicastate.Quarantined {
 				if len(s.Nodes) == 1 { // no other node can return
 					p.Reason = strings.TrimSuffix(p.Reason, apply.LastReplicaHint)
 				}
@@ -95,17 +96,17 @@ func describeQuarantine(node int32, p apply.PartitionStatus, hasOthers bool) fin
 
 // stageWords are the display texts of rebuild stages. The stage values themselves are a stable API.
 var stageWords = map[string]string{
-	monitor.StageRequest:   "waiting for lockstep rebuild",
-	monitor.StageLock:      "waiting for the rebuild lock",
-	monitor.StageVerifying: "waiting for the other replicas to be scrubbed",
-	monitor.StageRemaking:  "recreating the topic",
+	announce.StageRequest:   "waiting for lockstep rebuild",
+	announce.StageLock:      "waiting for the rebuild lock",
+	announce.StageVerifying: "waiting for the other replicas to be scrubbed",
+	announce.StageRemaking:  "recreating the topic",
 }
 
 // StageWords returns the stage of a rebuild as it is shown.
-func StageWords(r monitor.RebuildStatus) string { return cmp.Or(stageWords[r.Stage], r.Stage) }
+func StageWords(r announce.RebuildStatus) string { return cmp.Or(stageWords[r.Stage], r.Stage) }
 
 // rebuildText returns the stage of a rebuild and what holds it up, without a next step.
-func rebuildText(r monitor.RebuildStatus) string {
+func rebuildText(r announce.RebuildStatus) string {
 	if detail, _ := advice.Split(r.Detail()); detail != "" {
 		return StageWords(r) + " (" + detail + ")"
 	}

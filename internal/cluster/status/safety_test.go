@@ -10,6 +10,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/clustertest"
 )
@@ -17,7 +18,7 @@ import (
 // Nobody writes, so no lag shows that two brokers are empty.
 func TestOneCompleteReplicaToleratesNothing(t *testing.T) {
 	t.Parallel()
-	for _, state := range []apply.State{apply.StateConnecting, apply.StateCopying} {
+	for _, state := range []replicastate.State{replicastate.Connecting, replicastate.Copying} {
 		synctest.Test(t, func(t *testing.T) {
 			r := clustertest.Running(t, nil)
 			topic := r.Create(r.Members[1], "t", 1)
@@ -26,7 +27,7 @@ func TestOneCompleteReplicaToleratesNothing(t *testing.T) {
 			others := []*clustertest.Member{r.Members[last.ID%3+1], r.Members[(last.ID+1)%3+1]}
 			for _, m := range others {
 				m.Applier.Edit(func() {
-					m.Applier.Trouble[group] = []apply.PartitionStatus{{Topic: "t", TopicID: topic.ID, State: string(state), Since: time.Now()}}
+					m.Applier.Trouble[group] = []apply.PartitionStatus{{Topic: "t", TopicID: topic.ID, State: state, Since: time.Now()}}
 				})
 			}
 			r.Settle()
@@ -36,12 +37,12 @@ func TestOneCompleteReplicaToleratesNothing(t *testing.T) {
 				if s.Healthy || s.Tolerance().Spare != 0 || s.Safety.UnderReplicated != 1 || !slices.Equal(s.Safety.Partitions[0].Complete, []int32{last.ID}) {
 					t.Errorf("%s, node %d: %+v, problems %q", state, m.ID, s.Safety, s.Problems)
 				}
-				if (len(s.OneCopy) > 0) != (state == apply.StateCopying) {
+				if (len(s.OneCopy) > 0) != (state == replicastate.Copying) {
 					t.Errorf("%s, node %d: one copy: %q", state, m.ID, s.OneCopy)
 				}
 			}
 			awaitReason(r, last, "") // its pod stays in service
-			awaitReason(r, others[0], "partition t/0 is "+string(state))
+			awaitReason(r, others[0], "partition t/0 is "+state.String())
 			if _, err := last.Cluster.RemoveNode(r.Ctx(), last.ID, true); err == nil || !strings.Contains(err.Error(), "replica of 1 partitions") {
 				t.Errorf("%s: replacing the node with the last replica: %v", state, err)
 			}
@@ -66,7 +67,7 @@ func TestLeavingNodeStaysWhileItHasTheLastReplica(t *testing.T) {
 		others := []*clustertest.Member{lead, r.Members[leaving%3+1]}
 		for _, m := range others {
 			m.Applier.Edit(func() {
-				m.Applier.Trouble[group] = []apply.PartitionStatus{{Topic: "t", TopicID: topic.ID, State: string(apply.StateConnecting), Since: time.Now()}}
+				m.Applier.Trouble[group] = []apply.PartitionStatus{{Topic: "t", TopicID: topic.ID, State: replicastate.Connecting, Since: time.Now()}}
 			})
 		}
 		r.Settle()

@@ -1,12 +1,12 @@
 package status
 
 import (
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/sys/finding"
 )
 
 // addScrub warns if a node's scrub is too slow to read all of its broker's logs.
-func (s *Cluster) addScrub(id int32, r *monitor.RecoveryReport) {
+func (s *Cluster) addScrub(id int32, r *announce.RecoveryReport) {
 	if r == nil || !r.Scrub.Overdue {
 		return
 	}

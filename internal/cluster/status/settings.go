@@ -5,13 +5,13 @@ import (
 	"slices"
 	"strings"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/sys/finding"
 )
 
 // addDifferentSettings names the settings that should be the same on all nodes, and are not. A node that
 // does not announce a setting is not compared.
-func (s *Cluster) addDifferentSettings(announced map[int32]*monitor.Announcement) {
+func (s *Cluster) addDifferentSettings(announced map[int32]*announce.Announcement) {
 	values, first, differs := map[string][]string{}, map[string]string{}, map[string]bool{}
 	for _, id := range slices.Sorted(maps.Keys(announced)) {
 		for line := range strings.SplitSeq(announced[id].Settings, "\n") {

@@ -5,10 +5,10 @@ import (
 	"slices"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 )
 
-// ShareGroups has the number of share groups, and details of the first monitor.MaxShareGroups by name.
+// ShareGroups has the number of share groups, and details of the first announce.MaxShareGroups by name.
 type ShareGroups struct {
 	Total  int          `json:"total"`  // the number of share groups
 	Groups []ShareGroup `json:"groups"` // the first share groups, by name
@@ -16,7 +16,7 @@ type ShareGroups struct {
 
 // ShareGroup sums the reports of the partitions' leaders, which may be a few seconds old.
 type ShareGroup struct {
-	monitor.ShareGroupReport
+	announce.ShareGroupReport
 	Members int `json:"members"` // the number of members
 }
 
@@ -24,14 +24,14 @@ func (r *Reporter) shareGroups() ShareGroups {
 	members := make(map[string]int)
 	r.node.Catalog().Read(func(g *fsm.Group) {
 		for name := range g.Catalog.Consumers.ShareGroups() {
-			members[monitor.ShownGroup(name)] += g.Catalog.Consumers.Groups[name].Members.Size()
+			members[announce.ShownGroup(name)] += g.Catalog.Consumers.Groups[name].Members.Size()
 		}
 	})
 	s, announced := ShareGroups{Total: len(members)}, r.monitor.Announcements()
-	for _, name := range slices.Sorted(maps.Keys(members))[:min(len(members), monitor.MaxShareGroups)] {
-		g := ShareGroup{monitor.ShareGroupReport{Name: name}, members[name]}
+	for _, name := range slices.Sorted(maps.Keys(members))[:min(len(members), announce.MaxShareGroups)] {
+		g := ShareGroup{announce.ShareGroupReport{Name: name}, members[name]}
 		for _, a := range announced {
-			if i := slices.IndexFunc(a.ShareGroups, func(report monitor.ShareGroupReport) bool { return report.Name == name }); i >= 0 {
+			if i := slices.IndexFunc(a.ShareGroups, func(report announce.ShareGroupReport) bool { return report.Name == name }); i >= 0 {
 				g.Lag, g.Locks = g.Lag+a.ShareGroups[i].Lag, g.Locks+a.ShareGroups[i].Locks
 			}
 		}

@@ -11,12 +11,15 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
+	"lockstep/internal/cluster/announce"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/cluster/diskspace"
 	"lockstep/internal/cluster/fitness"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/safety"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/sys/finding"
 )
 
@@ -28,15 +31,16 @@ type Reporter struct {
 	clusterID string
 	node      *raftnode.Node
 	monitor   *monitor.Monitor
-	rebuilds  func() []monitor.RebuildStatus
+	views     *clientview.Publisher
+	rebuilds  func() []announce.RebuildStatus
 
 	topicDefaults func() map[string]string // nil on a node without a broker
 }
 
 // NewReporter returns a Reporter. rebuilds lists all local rebuilds, since the list in an announcement is capped.
-func NewReporter(self int32, clusterID string, n *raftnode.Node, m *monitor.Monitor, rebuilds func() []monitor.RebuildStatus,
-	topicDefaults func() map[string]string) *Reporter {
-	return &Reporter{self, clusterID, n, m, rebuilds, topicDefaults}
+func NewReporter(self int32, clusterID string, n *raftnode.Node, m *monitor.Monitor, views *clientview.Publisher,
+	rebuilds func() []announce.RebuildStatus, topicDefaults func() map[string]string) *Reporter {
+	return &Reporter{self, clusterID, n, m, views, rebuilds, topicDefaults}
 }
 
 // Cluster is a node's report on the whole cluster, for lockstep status.
@@ -80,7 +84,7 @@ type Cluster struct {
 	// UnderMinInSync is the number of partitions that have fewer in-sync replicas than their min.insync.replicas.
 	UnderMinInSync int `json:"partitions_under_min_isr,omitempty"`
 	// Rebuilds are all topics that the asked node is copying again from its peers, or has to.
-	Rebuilds []monitor.RebuildStatus `json:"rebuilds,omitempty"`
+	Rebuilds []announce.RebuildStatus `json:"rebuilds,omitempty"`
 	// LeaderChanges are the last 32 leader changes that the asked node has seen since it started, newest first.
 	LeaderChanges []raftnode.LeaderChange `json:"leader_changes,omitempty"`
 
@@ -100,21 +104,21 @@ type Node struct {
 	Membership string `json:"membership,omitempty"`
 	Witness    bool   `json:"witness,omitempty"` // true if the node votes but has no broker
 	// Excused is true if the Raft logs no longer wait for the node's broker.
-	Excused     bool                    `json:"excused,omitempty"`
-	Drained     bool                    `json:"drained,omitempty"`      // true if the node leads only when no other node can
-	Problem     string                  `json:"problem,omitempty"`      // why the node cannot take part
-	ProblemKind finding.Kind            `json:"problem_kind,omitempty"` // the finding kind of the problem
-	Broker      Broker                  `json:"broker"`                 // the state of the node's broker
-	Recovery    *monitor.RecoveryReport `json:"recovery,omitempty"`     // the node's Raft logs and repairs
-	Disk        *diskspace.Report       `json:"disk,omitempty"`         // the free space on the node's disks
-	Restore     *monitor.RestoreReport  `json:"restore,omitempty"`      // the progress of a restore, while one runs
+	Excused     bool                     `json:"excused,omitempty"`
+	Drained     bool                     `json:"drained,omitempty"`      // true if the node leads only when no other node can
+	Problem     string                   `json:"problem,omitempty"`      // why the node cannot take part
+	ProblemKind finding.Kind             `json:"problem_kind,omitempty"` // the finding kind of the problem
+	Broker      Broker                   `json:"broker"`                 // the state of the node's broker
+	Recovery    *announce.RecoveryReport `json:"recovery,omitempty"`     // the node's Raft logs and repairs
+	Disk        *diskspace.Report        `json:"disk,omitempty"`         // the free space on the node's disks
+	Restore     *announce.RestoreReport  `json:"restore,omitempty"`      // the progress of a restore, while one runs
 	// Segments is whether the node fills its broker by writing segment files, instead of sending Produce requests.
-	Segments *monitor.SegmentsReport `json:"segments,omitempty"`
-	Rack     string                  `json:"rack,omitempty"` // the node.rack
-	State    NodeState               `json:"state"`          // "up", "stopping", "suspect" or "down"
+	Segments *announce.SegmentsReport `json:"segments,omitempty"`
+	Rack     string                   `json:"rack,omitempty"` // the node.rack
+	State    NodeState                `json:"state"`          // "up", "stopping", "suspect" or "down"
 	// Exchange is whether a drained node's broker is being exchanged: "running", "none" or "unknown". It is unknown if no running
 	// node has heard from it.
-	Exchange monitor.ExchangeState `json:"exchange,omitempty"`
+	Exchange announce.ExchangeState `json:"exchange,omitempty"`
 	// Silent is the time since the node's last report in nanoseconds, or -1 if there was none.
 	Silent time.Duration `json:"silent_ns"`
 	// Absence is present for a node that the asked node does not hear from.
@@ -122,15 +126,15 @@ type Node struct {
 	// ClockOffset is how far the node's clock is ahead of the majority's.
 	ClockOffset *float64 `json:"clock_offset_seconds,omitempty"`
 	// Sync is the speed of the disk that holds data_dir. It is absent for a node that is down.
-	Sync *monitor.SyncReport `json:"sync,omitempty"`
+	Sync *announce.SyncReport `json:"sync,omitempty"`
 	// Losses is present for a node that has recently lost leadership because of a failure.
-	Losses monitor.LossReport `json:"leadership_losses,omitzero"`
+	Losses announce.LossReport `json:"leadership_losses,omitzero"`
 	// Coordinators is above 0 on the node that coordinates the consumer groups.
 	//
 	// Its value there is fsm.CoordinatorSlots.
 	Coordinators int `json:"coordinator_slots"`
 	// Rebuilds are the topics that the node is copying again from its peers, or has to. The list is capped.
-	Rebuilds []monitor.RebuildStatus `json:"rebuilds,omitempty"`
+	Rebuilds []announce.RebuildStatus `json:"rebuilds,omitempty"`
 
 	joinWait joinWait // zero unless the node is joining
 }
@@ -173,26 +177,28 @@ type Replica struct {
 	Broker  uint64 `json:"broker_applied_index"` // the last entry that the broker has
 	Trusted uint64 `json:"trusted_index"`        // the last entry that the broker has on disk
 	// Lag is how many entries the broker is behind the highest applied_index of any node.
-	Lag               uint64 `json:"lag"`
-	monitor.LagReport        // as the node itself reports it
+	Lag                uint64 `json:"lag"`
+	announce.LagReport        // as the node itself reports it
 	// Slow is true if the broker has been behind for several seconds.
 	Slow bool `json:"slow,omitempty"`
 	// Quarantined is the list of quarantined partitions, each with its reason. The list is capped.
 	Quarantined []string `json:"quarantined,omitempty"`
-	// QuarantinedCount is not capped, unlike Quarantined. It is known only for the local node.
+	// QuarantinedCount is not capped, unlike Quarantined.
 	QuarantinedCount int `json:"-"`
+	// QuarantinedByTopic is the numbers of all partitions that are quarantined or being rebuilt, by topic_id. It is not capped.
+	QuarantinedByTopic map[uint64][]int32 `json:"quarantined_by_topic,omitempty"`
 	// Offline is the list of partitions that the node's broker cannot serve, the worst first. The list is capped.
 	Offline []apply.PartitionStatus `json:"troubled,omitempty"`
 
-	overdue   bool          // its broker is far behind monitor.DueIndex
+	overdue   bool          // its broker is far behind announce.DueIndex
 	copying   string        // see copyCause
-	stuck     string        // as in monitor.GroupReport
-	recentLag time.Duration // as in monitor.GroupReport
+	stuck     string        // as in announce.GroupReport
+	recentLag time.Duration // as in announce.GroupReport
 }
 
 // Status reports on the cluster as this node sees it. Any goroutine.
 func (r *Reporter) Status() Cluster {
-	published, _ := r.monitor.Published()
+	published, _ := r.views.Published()
 	announced := r.monitor.Announcements()
 	rejected := r.rejectedPeers(announced)
 	replicas := safety.Observe(r.node, announced, published.View.CatalogReady)
@@ -218,7 +224,7 @@ func (r *Reporter) Status() Cluster {
 }
 
 // describe returns the facts from which the causes are derived.
-func (r *Reporter) describe(published *monitor.Published, announced map[int32]*monitor.Announcement, rejected map[int32]finding.Reason) Cluster {
+func (r *Reporter) describe(published *clientview.Published, announced map[int32]*announce.Announcement, rejected map[int32]finding.Reason) Cluster {
 	out := Cluster{ClusterID: r.clusterID, NodeID: r.self, Topics: published.View.Topics.Len(), FeatureLevel: r.node.FeatureLevel(),
 		ShareGroups: r.shareGroups(), Floating: r.floatingAddresses(announced[r.self]), LeaderChanges: r.node.LeaderChanges(), Rebuilds: r.rebuilds()}
 	r.node.Catalog().Read(func(g *fsm.Group) { out.Unadopted = len(g.Catalog.Adoption.Waiting) })
@@ -233,7 +239,7 @@ func (r *Reporter) describe(published *monitor.Published, announced map[int32]*m
 		r.addRole(&n, registered[id])
 		r.addState(&n, announced[id], published.View.Coordinator)
 		n.Absence = r.absence(id, announced)
-		n.Losses = monitor.LossesOf(id, announced)
+		n.Losses = announce.LossesOf(id, announced)
 		if n.Membership == string(fsm.NodeJoining) {
 			n.joinWait = r.joinWaitOf(id, announced)
 		}
@@ -243,8 +249,8 @@ func (r *Reporter) describe(published *monitor.Published, announced map[int32]*m
 	for _, g := range r.node.Groups() {
 		gs := groupStatus(g.ID, published.Leaders[g.ID], announced)
 		if p := places[g.ID]; p != nil {
-			_, report := monitor.AnnouncedLeader(g.ID, announced)
-			gs.Placed = monitor.PlacedReplicas(p, report, listed)
+			_, report := announce.AnnouncedLeader(g.ID, announced)
+			gs.Placed = announce.PlacedReplicas(p, report, listed)
 		}
 		out.Groups = append(out.Groups, gs)
 	}
@@ -252,7 +258,7 @@ func (r *Reporter) describe(published *monitor.Published, announced map[int32]*m
 }
 
 // addNodeFindings adds the findings that concern a single member.
-func (r *Reporter) addNodeFindings(out *Cluster, announced map[int32]*monitor.Announcement) {
+func (r *Reporter) addNodeFindings(out *Cluster, announced map[int32]*announce.Announcement) {
 	for i := range out.Nodes {
 		n := &out.Nodes[i]
 		out.addProblems(n)
@@ -271,13 +277,13 @@ func (r *Reporter) addNodeFindings(out *Cluster, announced map[int32]*monitor.An
 }
 
 // addClusterFindings adds the findings that concern several members or the Raft groups.
-func (r *Reporter) addClusterFindings(out *Cluster, published *monitor.Published, announced map[int32]*monitor.Announcement) {
+func (r *Reporter) addClusterFindings(out *Cluster, published *clientview.Published, announced map[int32]*announce.Announcement) {
 	out.addSharedBrokers(announced)
 	out.addBrokenLinks(announced)
 	out.addWrongAddresses(announced, r.monitor.LastAnnouncements())
 	out.addDifferentSettings(announced)
 	out.addAuthorizerSettings(announced)
-	out.addAuthorizers(r.node.Authorizer(), monitor.CompareAuthorizers(r.node, announced))
+	out.addAuthorizers(r.node.Authorizer(), announce.CompareAuthorizers(r.node, announced))
 	if r.node.Witness() != 0 {
 		out.addLogWait(announced)
 	}
@@ -292,11 +298,11 @@ func (r *Reporter) addClusterFindings(out *Cluster, published *monitor.Published
 	r.addTransactions(out)
 	out.addDisks(announced)
 	now, _ := r.monitor.ClusterTime()
-	out.addBackup(announced, monitor.Uploader(r.monitor.BackupReports()), now)
+	out.addBackup(announced, announce.Uploader(r.monitor.BackupReports()), now)
 }
 
 // rejectedPeers returns the nodes that any live node rejects, with the reason.
-func (r *Reporter) rejectedPeers(announced map[int32]*monitor.Announcement) map[int32]finding.Reason {
+func (r *Reporter) rejectedPeers(announced map[int32]*announce.Announcement) map[int32]finding.Reason {
 	out := make(map[int32]finding.Reason)
 	add := func(id int32, why finding.Reason) {
 		if why.Kind == finding.TwoClusters || out[id].Kind != finding.TwoClusters { // a node unaware of the split brain advises a replacement
@@ -315,14 +321,14 @@ func (r *Reporter) rejectedPeers(announced map[int32]*monitor.Announcement) map[
 	return out
 }
 
-func (r *Reporter) nodeStatus(id int32, a *monitor.Announcement, reg *fsm.CatalogNode) Node {
+func (r *Reporter) nodeStatus(id int32, a *announce.Announcement, reg *fsm.CatalogNode) Node {
 	n := Node{ID: id, Raft: r.node.Address(id), Broker: Broker{State: "unknown"}}
 	if reg != nil {
 		n.Kafka, n.Admin, n.Incarnation, n.Rack, n.Membership = reg.Listeners, reg.Admin, reg.Incarnation, reg.Rack, string(reg.State)
 		n.Drained = reg.Drained
 	}
 	if n.Drained {
-		n.Exchange = monitor.ExchangeOf(id, r.monitor.LastAnnouncements())
+		n.Exchange = announce.ExchangeOf(id, r.monitor.LastAnnouncements())
 	}
 	if a == nil {
 		return n
@@ -346,23 +352,24 @@ func (r *Reporter) nodeStatus(id int32, a *monitor.Announcement, reg *fsm.Catalo
 	return n
 }
 
-func groupStatus(id uint32, leader int32, announced map[int32]*monitor.Announcement) Group {
+func groupStatus(id uint32, leader int32, announced map[int32]*announce.Announcement) Group {
 	out := Group{Group: id, Leader: max(leader, 0)}
 	var newest uint64
 	for _, node := range slices.Sorted(maps.Keys(announced)) {
 		rep := announced[node].Groups[id]
-		if rep.Role == monitor.RoleAway {
+		if rep.Role == announce.RoleAway {
 			continue
 		}
 		newest = max(newest, rep.AppliedIndex)
 		out.Term = max(out.Term, rep.Term)
 		out.Members = append(out.Members, Replica{Node: node, Role: rep.Role, Witness: announced[node].IsWitness(), Term: rep.Term, Commit: rep.CommitIndex,
 			Applied: rep.AppliedIndex, Broker: rep.BrokerIndex, Trusted: rep.DurableIndex, LagReport: rep.LagReport, Slow: rep.Pace.Slow, recentLag: rep.RecentLag(),
-			Quarantined: rep.Quarantined, QuarantinedCount: rep.QuarantinedCount, Offline: rep.Offline, stuck: rep.Stuck,
+			Quarantined: rep.Quarantines(), QuarantinedCount: rep.Table.Listed[replicastate.Quarantined].Len(),
+			QuarantinedByTopic: rep.Table.Select(replicastate.State.IsQuarantined), Offline: rep.Reasons, stuck: rep.Stuck,
 			copying: copyCause(announced[node], id)})
 	}
 
-	due := monitor.DueIndex(id, announced)
+	due := announce.DueIndex(id, announced)
 	for i := range out.Members {
 		m := &out.Members[i]
 		m.overdue = m.Broker+fitness.FarBehind < due

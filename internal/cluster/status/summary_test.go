@@ -9,11 +9,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/diskspace"
-	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/safety"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/clustertest"
@@ -131,7 +132,7 @@ func TestSummaryOfAWritePastTheCluster(t *testing.T) {
 		} {
 			applier.Edit(func() {
 				applier.Trouble[clustertest.TopicGroup(topic, 0)] = []apply.PartitionStatus{
-					{Topic: "t", TopicID: topic.ID, State: string(apply.StateQuarantined), Reason: c.reason, Since: time.Now()}}
+					{Topic: "t", TopicID: topic.ID, State: replicastate.Quarantined, Reason: c.reason, Since: time.Now()}}
 			})
 			r.Settle()
 
@@ -155,7 +156,7 @@ func absentNode(id int32, fault transport.DialFault) status.Node {
 }
 
 func TestSummaryNamesTheCause(t *testing.T) {
-	refilled := &monitor.RecoveryReport{Copy: &monitor.CopyReport{}, Paths: map[apply.Path]uint64{apply.PathWiped: 4}}
+	refilled := &announce.RecoveryReport{Copy: &announce.CopyReport{}, Paths: map[apply.Path]uint64{apply.PathWiped: 4}}
 
 	for name, c := range map[string]struct {
 		damage func(*status.Cluster)

@@ -3,7 +3,7 @@ package status
 import (
 	"slices"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/safety"
 	"lockstep/internal/sys/finding"
 )
@@ -28,7 +28,7 @@ func (s *Cluster) Tolerance() Tolerance {
 }
 
 // addSafety reports the replicas that s.Safety does not count. last has each node's newest announcement, however old.
-func (s *Cluster) addSafety(c safety.Cluster, last map[int32]*monitor.Announcement) {
+func (s *Cluster) addSafety(c safety.Cluster, last map[int32]*announce.Announcement) {
 	for i := range s.Nodes {
 		if why := s.Safety.IncompleteReason(s.Nodes[i].ID); why != "" {
 			s.add(finding.New(finding.ReplicaIncomplete, "node %d %s", s.Nodes[i].ID, why).At(s.Nodes[i].ID))

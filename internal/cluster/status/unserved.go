@@ -5,15 +5,14 @@ import (
 	"strconv"
 	"strings"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/sys/finding"
-	"lockstep/proxy"
 )
 
 // addUnserved counts the partitions that are offline or below min.insync.replicas.
-func (r *Reporter) addUnserved(s *Cluster, published *monitor.Published) {
-	s.UnderMinInSync = r.underMinInSync(published.View)
+func (r *Reporter) addUnserved(s *Cluster, published *clientview.Published) {
+	s.UnderMinInSync = r.underMinInSync(published)
 
 	s.NotReady = published.Unserved()
 	if s.NotReady > published.BeingCreated() {
@@ -22,13 +21,13 @@ func (r *Reporter) addUnserved(s *Cluster, published *monitor.Published) {
 }
 
 // underMinInSync counts the partitions that refuse records with acks=all.
-func (r *Reporter) underMinInSync(v *proxy.View) (n int) {
+func (r *Reporter) underMinInSync(published *clientview.Published) (n int) {
 	var defaults map[string]string
 	if r.topicDefaults != nil {
 		defaults = r.topicDefaults()
 	}
 
-	for _, t := range v.Topics.All() {
+	for _, t := range published.Degraded() {
 		setting := cmp.Or(t.Config[kafkaconfig.MinInSyncReplicas], defaults[kafkaconfig.MinInSyncReplicas])
 		least, err := strconv.Atoi(strings.TrimSpace(setting))
 		if err != nil {

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/progress"
 )
@@ -45,7 +45,7 @@ func (g *Group) witnessLeads() string {
 
 // addLogWait replaces addFullLog in a cluster with a witness. In such a cluster all Raft logs wait for the slowest broker, so one
 // finding covers them.
-func (s *Cluster) addLogWait(announced map[int32]*monitor.Announcement) {
+func (s *Cluster) addLogWait(announced map[int32]*announce.Announcement) {
 	w := tightestWait(announced)
 	if w == nil {
 		return
@@ -73,7 +73,7 @@ func (s *Cluster) addLogWait(announced map[int32]*monitor.Announcement) {
 }
 
 // tightestWait returns the log that will fill first; nil if none is full, and all brokers keep up.
-func tightestWait(announced map[int32]*monitor.Announcement) *LogWait {
+func tightestWait(announced map[int32]*announce.Announcement) *LogWait {
 	var all []LogWait
 	for _, id := range slices.Sorted(maps.Keys(announced)) {
 		for g := range announced[id].Groups {
@@ -86,7 +86,7 @@ func tightestWait(announced map[int32]*monitor.Announcement) *LogWait {
 			switch a := announced[f.WaitsFor]; {
 			case f.Full:
 				w.Seconds = 0
-			case monitor.HasBroker(a) && (keepsUp(&a.Groups[g], rep) || spools(&a.Groups[g]) && w.Percent < 50):
+			case announce.HasBroker(a) && (keepsUp(&a.Groups[g], rep) || spools(&a.Groups[g]) && w.Percent < 50):
 				continue
 			case f.SecondsLeft >= 0:
 				w.Seconds = max(f.SecondsLeft, 1)
@@ -110,13 +110,13 @@ func tightestWait(announced map[int32]*monitor.Announcement) *LogWait {
 
 // spools reports whether a node spools the new records of the partitions that it copies. Its checkpoint then advances during the
 // copies, so they do not fill the Raft log.
-func spools(rep *monitor.GroupReport) bool {
+func spools(rep *announce.GroupReport) bool {
 	return rep.Copies() && rep.Log.Spool != nil && rep.Log.Spool.Error == ""
 }
 
 // keepsUp reports whether a node keeps up with another. It compares the lag in time, not in entries, because the two announcements
 // were sent at different times. The commit index counts too: the other node may have started from a snapshot at a barrier entry,
 // which does not advance the applied index.
-func keepsUp(rep, other *monitor.GroupReport) bool {
-	return rep.LagSeconds < monitor.SlowAfter.Seconds() && max(rep.AppliedIndex, rep.CommitIndex) >= other.Pace.AppliedBefore
+func keepsUp(rep, other *announce.GroupReport) bool {
+	return rep.LagSeconds < announce.SlowAfter.Seconds() && max(rep.AppliedIndex, rep.CommitIndex) >= other.Pace.AppliedBefore
 }

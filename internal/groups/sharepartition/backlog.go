@@ -9,7 +9,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
 	"lockstep/fsm/sharestate"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 )
 
 // Some clients fetch from one node at a time, so while they wait here their records may be on another node. So each node
@@ -30,12 +30,12 @@ func groupHash(name string) uint32 {
 }
 
 // backlogs returns the share-partitions with deliverable records, capped at MaxBacklogs. Map order varies which are listed.
-func (m *Manager) backlogs() (all []monitor.Backlog) {
+func (m *Manager) backlogs() (all []announce.Backlog) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.eachServed(func(q *served) {
-		if len(all) < monitor.MaxBacklogs && len(q.waiting) == 0 && q.hasBacklog() {
-			all = append(all, monitor.Backlog{Group: groupHash(q.Group), Topic: q.TP.Topic, Partition: q.TP.Partition})
+		if len(all) < announce.MaxBacklogs && len(q.waiting) == 0 && q.hasBacklog() {
+			all = append(all, announce.Backlog{Group: groupHash(q.Group), Topic: q.TP.Topic, Partition: q.TP.Partition})
 		}
 	})
 	return all

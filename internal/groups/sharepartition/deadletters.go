@@ -13,7 +13,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/sharestate"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/groups/deadletter"
 	"lockstep/internal/kafkaconfig/groupconfig"
 	"lockstep/internal/raft/raftnode"
@@ -235,7 +235,7 @@ func (w *letterWriter) commit(letters []deadletter.Letter) (int, error) {
 
 func (w *letterWriter) warn(from deadletter.Source, event string, letters []deadletter.Letter) {
 	if len(letters) > 0 {
-		w.m.log.Warn(event, "share-group", hclog.Quote(monitor.ShownGroup(from.Group)), "topic", from.Topic, "partition", from.Partition,
+		w.m.log.Warn(event, "share-group", hclog.Quote(announce.ShownGroup(from.Group)), "topic", from.Topic, "partition", from.Partition,
 			"records", len(letters), "from", letters[0].Offset, "to", letters[len(letters)-1].Offset)
 	}
 }
@@ -251,7 +251,7 @@ func (m *Manager) stuckDeadLetters() (waiting map[string]int64, found []finding.
 			continue
 		}
 
-		group := monitor.ShownGroup(k.Group)
+		group := announce.ShownGroup(k.Group)
 		if !w.logged && causes[group] == nil {
 			m.log.Warn("dead letters are stuck", "share-group", hclog.Quote(group), "error", w.err)
 		}

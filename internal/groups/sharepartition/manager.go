@@ -11,7 +11,8 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/sharestate"
 	"lockstep/internal/broker"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/groups/deadletter"
 	"lockstep/internal/kafkaconfig/groupconfig"
 	"lockstep/internal/raft/raftnode"
@@ -52,9 +53,9 @@ type Applier interface {
 
 // View is what this node knows about the others (monitor.Monitor).
 type View interface {
-	Published() (*monitor.Published, <-chan struct{})
+	Published() (*clientview.Published, <-chan struct{})
 	GroupOf(topic uint64, partition int32) *raftnode.Group
-	Announcements() map[int32]*monitor.Announcement
+	Announcements() map[int32]*announce.Announcement
 	LeadershipConfirmed() bool
 	NowMs() int64
 }

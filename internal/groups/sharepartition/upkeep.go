@@ -9,7 +9,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/sharestate"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
@@ -23,7 +23,7 @@ const (
 
 // report is what upkeep has last seen of the share-partitions that this node leads.
 type report struct {
-	groups   []monitor.ShareGroupReport // sorted
+	groups   []announce.ShareGroupReport // sorted
 	findings []finding.Finding
 
 	// stuckLetters has all of groups, and the deleted share groups whose dead letters are stuck.
@@ -64,7 +64,7 @@ func (m *Manager) upkeep() {
 			m.dropOutdated(g, at)
 			m.resumeDeadLetters(g)
 			for k, p := range positionsIn(g, entries) {
-				lag[monitor.ShownGroup(k.Group)] += max(p.Lag, 0)
+				lag[announce.ShownGroup(k.Group)] += max(p.Lag, 0)
 			}
 		}
 		m.mu.Lock()
@@ -111,7 +111,7 @@ func (m *Manager) logLosses(g *raftnode.Group, entries map[sharestate.Key]catalo
 	})
 	m.mu.Unlock()
 	for k, l := range news {
-		log := m.log.With("share-group", hclog.Quote(monitor.ShownGroup(k.Group)), "topic", entries[k].topic, "partition", k.TP.Partition)
+		log := m.log.With("share-group", hclog.Quote(announce.ShownGroup(k.Group)), "topic", entries[k].topic, "partition", k.TP.Partition)
 		if l.dropped > 0 {
 			log.Warn("records reached share.delivery.count.limit, and are not delivered again", "records", l.dropped,
 				"next", "find out why consumers release them or lose their locks; they are still in the topic")
@@ -127,7 +127,7 @@ func (m *Manager) logLosses(g *raftnode.Group, entries map[sharestate.Key]catalo
 func (m *Manager) newReport(lag map[string]int64) (r report) {
 	locks := make(map[string]int64)
 	m.eachServed(func(q *served) {
-		name := monitor.ShownGroup(q.Group)
+		name := announce.ShownGroup(q.Group)
 		for i := range q.undone {
 			if q.undone[i].acquiredBy != nil {
 				locks[name] += size(q.undone[i].offsets)
@@ -135,7 +135,7 @@ func (m *Manager) newReport(lag map[string]int64) (r report) {
 		}
 	})
 	for _, name := range slices.Sorted(maps.Keys(lag)) {
-		r.groups = append(r.groups, monitor.ShareGroupReport{Name: name, Lag: lag[name], Locks: locks[name]})
+		r.groups = append(r.groups, announce.ShareGroupReport{Name: name, Lag: lag[name], Locks: locks[name]})
 	}
 	for _, tp := range slices.SortedFunc(maps.Keys(m.partitions), fsm.TP.Compare) {
 		if p := m.partitions[tp]; p.stuck.err != nil && p.stuck.last.Sub(p.stuck.since) > stuckAfter && time.Since(p.stuck.last) < stuckAfter {
@@ -156,9 +156,9 @@ func (m *Manager) newReport(lag map[string]int64) (r report) {
 }
 
 // Announce adds the share groups' lag (a capped list) and the backlogs to the status that this node sends its peers.
-func (m *Manager) Announce(a *monitor.Announcement) {
+func (m *Manager) Announce(a *announce.Announcement) {
 	groups := m.report.Get().groups
-	a.ShareGroups = groups[:min(len(groups), monitor.MaxShareGroups)]
+	a.ShareGroups = groups[:min(len(groups), announce.MaxShareGroups)]
 	a.Backlogs = m.backlogs()
 }
 

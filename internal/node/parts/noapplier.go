@@ -24,12 +24,11 @@ type noApplier struct {
 var errNoBroker = errors.New("this node is a witness, and has no broker")
 
 func (a *noApplier) Status(group uint32) apply.GroupStatus {
-	return apply.GroupStatus{BrokerApplied: a.node.Group(group).Log().Applied().Get()}
+	applied := a.node.Group(group).Log().Applied().Get()
+	return apply.GroupStatus{BrokerApplied: applied, ReadIndex: applied, HasLanes: true}
 }
 
-func (a *noApplier) Missing(group uint32, due uint64) (partitions []fsm.TP, all bool) {
-	return nil, a.Status(group).BrokerApplied < due
-}
+func (*noApplier) Unsettled(uint32) ([]fsm.TP, uint64) { return nil, 0 }
 
 func (a *noApplier) Changes() *watch.Index        { return &a.changes }
 func (*noApplier) Ready(fsm.TP, int64) bool       { return false }

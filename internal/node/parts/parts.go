@@ -4,9 +4,12 @@ package parts
 import (
 	"context"
 	"slices"
+	"sync"
 
 	"lockstep/fsm"
 	"lockstep/internal/adopt"
+	"lockstep/internal/cluster/announce"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/cluster/controller"
 	"lockstep/internal/cluster/divergence"
 	"lockstep/internal/cluster/lasthour"
@@ -24,6 +27,7 @@ import (
 // Parts are a node's parts, connected. Tests connect them to a fake applier.
 type Parts struct {
 	*monitor.Monitor       // tracks the other nodes
+	*clientview.Publisher  // builds what clients see
 	*requests.Requests     // executes clients' requests
 	*controller.Controller // reconciles the cluster with the catalog
 	*adopt.Adopter         // takes over topics from before Lockstep
@@ -35,12 +39,15 @@ type Parts struct {
 	LastHour        *lasthour.Recorder
 	Divergence      *divergence.Checker
 
-	evictor *statesize.Evictor
+	evictor      *statesize.Evictor
+	watching     sync.WaitGroup
+	stopWatching context.CancelFunc
 }
 
 // Config has the settings of each part.
 type Config struct {
 	Monitor    monitor.Config
+	Views      clientview.Config // without Self, Logger, Clock and ListsTopics
 	Requests   requests.Config
 	Controller controller.Config
 	Adopter    adopt.Config
@@ -54,6 +61,7 @@ type Config struct {
 // Applier is the component that writes committed Raft entries to the local broker.
 type Applier interface {
 	monitor.Applier
+	clientview.Applier
 	requests.Applier
 	controller.Applier
 }
@@ -69,37 +77,57 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 		s.GroupLimitReached, s.CatalogFull = p.StateSize.ConsumerGroupsFull(), p.StateSize.CatalogFull()
 		return s
 	}
-	cfg.Monitor.RetentionSettings = monitor.RetentionSettings{TransactionalIDs: int32(cfg.Transactions.MaxIDs),
+	cfg.Monitor.RetentionSettings = announce.RetentionSettings{TransactionalIDs: int32(cfg.Transactions.MaxIDs),
 		StateMemory: p.StateSize.MemoryLimit()}
 	cfg.Monitor.Findings = append(slices.Clone(cfg.Monitor.Findings), n.Findings, n.Lookups().Findings, p.Divergence.Findings, p.findings)
 	ofNode := cfg.Monitor.Reports
-	cfg.Monitor.Reports = func(a *monitor.Announcement) {
+	cfg.Monitor.Reports = func(a *announce.Announcement) {
 		p.SharePartitions.Announce(a)
 		if ofNode != nil {
 			ofNode(a)
 		}
 	}
-	cfg.Monitor.ListsTopics, cfg.Monitor.RebalanceDelay = foreign != nil, cfg.Controller.RebalanceDelay
+	cfg.Monitor.RebalanceDelay = cfg.Controller.RebalanceDelay
 	p.Monitor = monitor.New(cfg.Monitor, n, a)
+	p.newPublisher(&cfg, n, a, foreign != nil)
+	view := p.Knowledge()
 	p.limitState(&cfg.Requests, n)
 	var brokers *adopt.BrokerTopics
 	var topics requests.TopicChecker
 	if foreign != nil {
-		brokers = adopt.NewBrokerTopics(cfg.Adopter.Self, foreign, n, p.Monitor)
+		brokers = adopt.NewBrokerTopics(cfg.Adopter.Self, foreign, n, view)
 		topics = brokers
 	}
-	p.Requests = requests.New(cfg.Requests, n, a, p.Monitor, topics)
-	p.Transactions = transactions.New(cfg.Transactions, n, a, p.Monitor, p.Requests)
+	p.Requests = requests.New(cfg.Requests, n, a, view, topics)
+	p.Transactions = transactions.New(cfg.Transactions, n, a, view, p.Requests)
 	cfg.SharePartitions.Self, cfg.SharePartitions.Logger = cfg.Requests.Self, cfg.Requests.Logger
-	p.SharePartitions = sharepartition.New(cfg.SharePartitions, n, p.Monitor, p.Requests)
+	p.SharePartitions = sharepartition.New(cfg.SharePartitions, n, view, p.Requests)
 	cfg.Controller.AbsentVoters = p.Divergence.AbsentCatalogVoters
 	cfg.Controller.UnadoptedOnlyAt = func(ctx context.Context, node int32) []string { return p.Adopter.OnlyAt(ctx, node) }
-	p.Controller = controller.New(cfg.Controller, n, a, p.Monitor, p.Requests)
-	p.Adopter = adopt.New(cfg.Adopter, n, p.Monitor, p.Requests, p.Transactions, brokers)
-	p.Reporter = status.NewReporter(cfg.Monitor.Self, cfg.Monitor.ClusterID, n, p.Monitor, p.Controller.Rebuilds, cfg.Transactions.BrokerSettings)
+	p.Controller = controller.New(cfg.Controller, n, a, view, p.Requests)
+	p.Adopter = adopt.New(cfg.Adopter, n, view, p.Requests, p.Transactions, brokers)
+	p.Reporter = status.NewReporter(cfg.Monitor.Self, cfg.Views.ClusterID, n, p.Monitor, p.Publisher, p.Controller.Rebuilds, cfg.Transactions.BrokerSettings)
 	p.LastHour = p.newLastHour(cfg.Monitor.Self, n)
 	return p
 }
+
+func (p *Parts) newPublisher(cfg *Config, n *raftnode.Node, a Applier, listsTopics bool) {
+	views := cfg.Views
+	views.Self = cfg.Monitor.Self
+	views.Logger = cfg.Monitor.Logger
+	views.Clock = cfg.Monitor.Clock
+	views.ListsTopics = listsTopics
+	p.Publisher = clientview.New(views, n, p.Monitor, a)
+}
+
+// Knowledge is what the nodes have announced, and the view that follows from it. It is for components whose interface needs both.
+type Knowledge struct {
+	*monitor.Monitor
+	*clientview.Publisher
+}
+
+// Knowledge returns those two parts.
+func (p *Parts) Knowledge() Knowledge { return Knowledge{p.Monitor, p.Publisher} }
 
 func (p *Parts) newLastHour(self int32, n *raftnode.Node) *lasthour.Recorder {
 	serving := func() []int32 {
@@ -139,7 +167,10 @@ func (p *Parts) findings() []finding.Finding {
 
 // Open starts all parts.
 func (p *Parts) Open() {
-	p.Monitor.Open(p.Controller)
+	ctx, cancel := context.WithCancel(context.Background())
+	p.stopWatching = cancel
+	p.watching.Go(func() { p.Monitor.Run(ctx, p.Controller) })
+	p.watching.Go(func() { p.Publisher.Run(ctx) })
 	p.Requests.Open()
 	p.Transactions.Open()
 	p.SharePartitions.Open()
@@ -160,5 +191,8 @@ func (p *Parts) Close() {
 	p.SharePartitions.Close()
 	p.Transactions.Close()
 	p.Requests.Close()
-	p.Monitor.Close()
+	if p.stopWatching != nil {
+		p.stopWatching()
+	}
+	p.watching.Wait()
 }

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/replica/copytime"
 )
 
@@ -33,9 +33,9 @@ func TestSegmentFindings(t *testing.T) {
 		{segmentState{work: old}, Warning, "recovery.write_segments is off"},
 		{segmentState{isAllowed: true, work: old}, OK, "the node tests at run time"},
 		{segmentState{isAllowed: true, lacksLogDirs: true}, Warning, "are not found"},
-		{segmentState{isAllowed: true, nodeReport: &monitor.SegmentsReport{}}, Warning, "the node runs with false"},
-		{segmentState{isAllowed: true, nodeReport: &monitor.SegmentsReport{Enabled: true, Reason: "read-only"}}, Warning, "by Produce: read-only"},
-		{segmentState{isAllowed: true, nodeReport: &monitor.SegmentsReport{Enabled: true, Usable: true}}, OK, "writes new replicas as segment files"},
+		{segmentState{isAllowed: true, nodeReport: &announce.SegmentsReport{}}, Warning, "the node runs with false"},
+		{segmentState{isAllowed: true, nodeReport: &announce.SegmentsReport{Enabled: true, Reason: "read-only"}}, Warning, "by Produce: read-only"},
+		{segmentState{isAllowed: true, nodeReport: &announce.SegmentsReport{Enabled: true, Usable: true}}, OK, "writes new replicas as segment files"},
 	} {
 		has(t, tc.facts.findings(), tc.severity, tc.says)
 	}

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"lockstep/configs"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/testkit/testaddr"
@@ -167,20 +167,20 @@ func TestNetwork(t *testing.T) {
 
 func TestPeers(t *testing.T) {
 	t.Parallel()
-	peers := func(v monitor.PeerReach) []Finding {
+	peers := func(v announce.PeerReach) []Finding {
 		return runChecks(t.Context(), []Check{runningNodeCheck(func(context.Context) (*NodeReport, error) {
 			return &NodeReport{Status: status.Cluster{Healthy: true, Nodes: []status.Node{{ID: 1, Kafka: map[string]string{"APPS": "here:9092"}}}},
-				PeerViews: map[int32]monitor.PeerReach{2: v, 3: {DialErrors: map[string]string{"here:9092": ""}}}}, nil
+				PeerViews: map[int32]announce.PeerReach{2: v, 3: {DialErrors: map[string]string{"here:9092": ""}}}}, nil
 		}, nil)})
 	}
-	has(t, peers(monitor.PeerReach{DialErrors: map[string]string{"here:9092": ""}, ClockOffset: 20 * time.Millisecond}), OK, "2 other nodes reach")
-	has(t, peers(monitor.PeerReach{DialErrors: map[string]string{"here:9092": "connection refused"}}), Warning, "node 2 does not reach here:9092")
-	has(t, peers(monitor.PeerReach{DialErrors: map[string]string{"here:7400": "connection refused"}}), Error, "node 2 does not reach here:7400")
-	has(t, peers(monitor.PeerReach{DialErrors: map[string]string{"127.0.0.1:9092": "connection refused"}}), Warning, "node 2 does not reach 127.0.0.1:9092")
-	has(t, peers(monitor.PeerReach{ClockOffset: -3 * time.Second}), Warning, "the clock of node 2 is -3s off")
-	has(t, peers(monitor.PeerReach{Error: "no such method"}), Unknown, "no such method")
+	has(t, peers(announce.PeerReach{DialErrors: map[string]string{"here:9092": ""}, ClockOffset: 20 * time.Millisecond}), OK, "2 other nodes reach")
+	has(t, peers(announce.PeerReach{DialErrors: map[string]string{"here:9092": "connection refused"}}), Warning, "node 2 does not reach here:9092")
+	has(t, peers(announce.PeerReach{DialErrors: map[string]string{"here:7400": "connection refused"}}), Error, "node 2 does not reach here:7400")
+	has(t, peers(announce.PeerReach{DialErrors: map[string]string{"127.0.0.1:9092": "connection refused"}}), Warning, "node 2 does not reach 127.0.0.1:9092")
+	has(t, peers(announce.PeerReach{ClockOffset: -3 * time.Second}), Warning, "the clock of node 2 is -3s off")
+	has(t, peers(announce.PeerReach{Error: "no such method"}), Unknown, "no such method")
 	// The round trip may explain the whole difference between the clocks.
-	has(t, peers(monitor.PeerReach{ClockOffset: 3 * time.Second, Uncertainty: 3 * time.Second}), OK, "healthy")
+	has(t, peers(announce.PeerReach{ClockOffset: 3 * time.Second, Uncertainty: 3 * time.Second}), OK, "healthy")
 }
 
 // Doctor does not wait for a check that hangs and ignores its context.

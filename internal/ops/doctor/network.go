@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"lockstep/internal/admin"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/sys/advice"
 	"lockstep/internal/sys/finding"
@@ -103,8 +103,8 @@ func readableTokenCheck(listen string) Check {
 // NodeReport is what a running node reports.
 type NodeReport struct {
 	Status     status.Cluster
-	PeerViews  map[int32]monitor.PeerReach // by node id, whether that node reaches this node, and the offset of its clock
-	ReachError string                      // why PeerViews could not be fetched
+	PeerViews  map[int32]announce.PeerReach // by node id, whether that node reaches this node, and the offset of its clock
+	ReachError string                       // why PeerViews could not be fetched
 }
 
 // runningNodeCheck reports the findings of the running node. If the node is not running, it checks that the node's ports are free.
@@ -189,7 +189,7 @@ func unreachableFinding(what, addr string, nodes []status.Node) Finding {
 }
 
 // reachFindings reports whether the other nodes reach this one, and how far their clocks differ.
-func reachFindings(views map[int32]monitor.PeerReach, nodes []status.Node) (out []Finding) {
+func reachFindings(views map[int32]announce.PeerReach, nodes []status.Node) (out []Finding) {
 	for _, id := range slices.Sorted(maps.Keys(views)) {
 		v := views[id]
 		if v.Error != "" {

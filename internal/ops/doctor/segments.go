@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"lockstep/configs"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/replica/apply/brokerdisk"
 	"lockstep/internal/replica/copytime"
 	"lockstep/internal/sys/progress"
@@ -21,11 +21,11 @@ const (
 
 // segmentState holds what decides whether a node copies replicas to its broker as segment files or with Produce requests.
 type segmentState struct {
-	isAllowed    bool                    // recovery.write_segments
-	copyRate     int64                   // recovery.copy_bytes_per_second
-	lacksLogDirs bool                    // the broker's log directories are neither set nor found
-	nodeReport   *monitor.SegmentsReport // nil if the node does not run
-	work         *copytime.Work          // how much a copy of all topics would write; nil if that is not known
+	isAllowed    bool                     // recovery.write_segments
+	copyRate     int64                    // recovery.copy_bytes_per_second
+	lacksLogDirs bool                     // the broker's log directories are neither set nor found
+	nodeReport   *announce.SegmentsReport // nil if the node does not run
+	work         *copytime.Work           // how much a copy of all topics would write; nil if that is not known
 }
 
 func segmentsCheck(cfg configs.Config, local brokerClients) Check {

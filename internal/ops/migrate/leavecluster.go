@@ -14,6 +14,7 @@ import (
 	"lockstep/internal/adopt/leaving"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/sys/progress"
 	"lockstep/internal/sys/watch"
 )
@@ -127,7 +128,7 @@ func checkKept(st *status.Cluster) error {
 // quarantineRefusal refuses even if the broker has every record so far, because one more write would wait in the Raft log for ever.
 func quarantineRefusal(st *status.Cluster, own status.Replica) error {
 	topic := "TOPIC"
-	if i := slices.IndexFunc(own.Offline, func(p apply.PartitionStatus) bool { return p.State == string(apply.StateQuarantined) }); i >= 0 {
+	if i := slices.IndexFunc(own.Offline, func(p apply.PartitionStatus) bool { return p.State == replicastate.Quarantined }); i >= 0 {
 		topic = own.Offline[i].Topic
 	}
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"lockstep/internal/admin"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/sys/finding"
 )
@@ -187,7 +187,7 @@ func TestRun(t *testing.T) {
 
 func TestBarShowsTheCopy(t *testing.T) {
 	s := httptest.NewServer(&fakeNode{members: cluster("1 2 3:joining"),
-		others: []status.Node{{ID: 3, Membership: "joining", Recovery: &monitor.RecoveryReport{Copy: &monitor.CopyReport{Percent: 60, Seconds: 90, Throttled: true}}}}})
+		others: []status.Node{{ID: 3, Membership: "joining", Recovery: &announce.RecoveryReport{Copy: &announce.CopyReport{Percent: 60, Seconds: 90, Throttled: true}}}}})
 	defer s.Close()
 	client := admin.NewClient(nil)
 	defer client.Close()
@@ -226,7 +226,7 @@ func TestTwoNodesAreAddedInOneRound(t *testing.T) {
 
 func TestBarShowsTheSlowerOfTwoCopies(t *testing.T) {
 	copying := func(id int32, percent, seconds float64) status.Node {
-		return status.Node{ID: id, Membership: "joining", Recovery: &monitor.RecoveryReport{Copy: &monitor.CopyReport{Percent: percent, Seconds: seconds}}}
+		return status.Node{ID: id, Membership: "joining", Recovery: &announce.RecoveryReport{Copy: &announce.CopyReport{Percent: percent, Seconds: seconds}}}
 	}
 	n := &fakeNode{members: cluster("1 2:joining 3:joining"), others: []status.Node{copying(2, 80, 20), copying(3, 20, 90)}}
 	if _, said, percent := oneRound(t, n); percent != 50 || said != "about 90 s left: node 2 is joining; node 3 is joining" {

@@ -12,7 +12,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/admin"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/stall"
@@ -219,7 +219,7 @@ func (p copyProgress) note(nodes []Node, members []status.Member) {
 }
 
 // noteCopies records how far the new nodes' copies are, and returns the one that is furthest behind, nil if none runs.
-func (p copyProgress) noteCopies(nodes []status.Node) (slowest *monitor.CopyReport) {
+func (p copyProgress) noteCopies(nodes []status.Node) (slowest *announce.CopyReport) {
 	for _, n := range nodes {
 		if _, isNew := p[n.ID]; !isNew || n.Membership == "" || n.Recovery == nil || n.Recovery.Copy == nil {
 			continue

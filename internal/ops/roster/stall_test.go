@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/sys/stall"
 	"lockstep/internal/sys/watch"
@@ -13,7 +13,7 @@ import (
 
 func TestOnlyACopyThatAdvancesRestartsTheTimeout(t *testing.T) {
 	for rate, want := range map[float64]time.Duration{0: 10 * time.Minute, 1: 19 * time.Minute} {
-		copying := status.Node{ID: 2, Alive: true, Recovery: &monitor.RecoveryReport{Copy: &monitor.CopyReport{BytesPerSecond: rate}}}
+		copying := status.Node{ID: 2, Alive: true, Recovery: &announce.RecoveryReport{Copy: &announce.CopyReport{BytesPerSecond: rate}}}
 		cfg := Config{Waiting: func(string, int) {}}
 
 		synctest.Test(t, func(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/replicastate"
 )
 
 // noteQuarantines asks each node which replicas it has quarantined. They are still compared, to show where they differ, but the
@@ -21,6 +22,10 @@ func (r *run) noteQuarantines(ctx context.Context) error {
 			for _, m := range g.Members {
 				if m.Node != n.id {
 					continue
+				}
+				for tp := range replicastate.Set(m.QuarantinedByTopic).All() { // the list with the reasons is capped
+					r.noteQuarantine(n.id, &apply.PartitionStatus{TopicID: tp.Topic, Partition: tp.Partition, State: replicastate.Quarantined,
+						Reason: "that node's log has the reason"})
 				}
 				for i := range m.Offline {
 					r.noteQuarantine(n.id, &m.Offline[i])
@@ -38,7 +43,7 @@ func (r *run) noteQuarantines(ctx context.Context) error {
 
 func (r *run) noteQuarantine(node int32, s *apply.PartitionStatus) {
 	p := r.parts[key{s.TopicID, s.Partition}]
-	if state := apply.State(s.State); p == nil || state != apply.StateQuarantined && state != apply.StateRebuilding {
+	if p == nil || !s.State.IsQuarantined() {
 		return
 	}
 	if p.Quarantined == nil {

@@ -12,6 +12,7 @@ import (
 	"lockstep/internal/admin"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/replica/apply"
+	"lockstep/internal/replica/replicastate"
 )
 
 func TestIdenticalLogsAndStateMachines(t *testing.T) {
@@ -291,12 +292,12 @@ func TestWhileRecordsArrive(t *testing.T) {
 // A copy that a node keeps out of service is shown as such, beside where it
 // differs; what a node says of others does not count.
 func TestQuarantinedPartitions(t *testing.T) {
-	trouble := func(id int32, state apply.State) status.Group {
+	trouble := func(id int32, state replicastate.State) status.Group {
 		return status.Group{Members: []status.Replica{{Node: id, Offline: []apply.PartitionStatus{
-			{Topic: "t", TopicID: 7, State: string(state), Reason: "corrupt: offset 3: a flipped bit"}}}}}
+			{Topic: "t", TopicID: 7, State: state, Reason: "corrupt: offset 3: a flipped bit"}}}}}
 	}
 	nodes := three(t)
-	nodes[1].st.Groups = []status.Group{trouble(2, apply.StateQuarantined)}
+	nodes[1].st.Groups = []status.Group{trouble(2, replicastate.Quarantined)}
 	r := check(t, nodes, nil)
 	if p := r.Partitions[0]; r.Identical || p.Result != Quarantined || p.Quarantined[2] == "" || p.FirstDiff != nil ||
 		!strings.Contains(strings.Join(r.Problems, "\n"), "t/0: node 2 quarantines its replica: corrupt: offset 3") {
@@ -306,7 +307,7 @@ func TestQuarantinedPartitions(t *testing.T) {
 	if p := check(t, nodes, nil).Partitions[0]; p.Result != Differs || p.FirstDiff.Offset != 3 || len(p.Quarantined) != 1 {
 		t.Errorf("partition %+v", p)
 	}
-	for _, g := range []status.Group{trouble(3, apply.StateQuarantined), trouble(2, apply.StateConnecting)} {
+	for _, g := range []status.Group{trouble(3, replicastate.Quarantined), trouble(2, replicastate.Connecting)} {
 		nodes = three(t)
 		nodes[1].st.Groups = []status.Group{g}
 		if r := check(t, nodes, nil); !r.Identical {

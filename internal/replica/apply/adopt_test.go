@@ -15,6 +15,7 @@ import (
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/foreigntopics"
 	"lockstep/internal/replica/rebuild"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/testkit/weakbroker"
 	"lockstep/kafkawire"
 )
@@ -234,7 +235,7 @@ func (w *world) awaitCopying() {
 	w.t.Helper()
 	w.await("the partition copies", func() bool {
 		for _, p := range w.applier.Status(1).Offline {
-			if p.State == string(StateCopying) {
+			if p.State == replicastate.Copying {
 				return true
 			}
 		}

@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -80,8 +82,7 @@ const (
 	excessAfter = 2 * time.Second
 )
 
-// Applier writes the committed logs to the local broker. Its own methods say how far it has come. Promises, RefusedBatches,
-// LogStarts and Replicas have what only one other component needs.
+// Applier writes the committed logs to the local broker. Any goroutine may call its methods after Open.
 type Applier struct {
 	// AwaitDecision returns nil if the broker has the decision of a commit marker that ends at an offset, or else what to wait for
 	// (decisions.Writer). Set it before Open. Any goroutine may call it. nil: no marker waits.
@@ -112,8 +113,8 @@ type Applier struct {
 
 	life sync.Mutex // held by Open and Close
 
-	mu    sync.RWMutex // guards lanes
-	lanes map[fsm.TP]*lane
+	mu    sync.RWMutex               // guards lanes
+	lanes map[uint64]map[int32]*lane // by topic id and partition
 }
 
 // delays are excessAfter, idleAfter and loadStallTimeout, which tests shorten.
@@ -125,7 +126,7 @@ func New(cfg Config) *Applier {
 	cfg.GroupBytes = cmp.Or(cfg.GroupBytes, defaultGroupBytes)
 	cfg.TrustAfter = cmp.Or(cfg.TrustAfter, brokerdisk.TrustAfter())
 	cfg.CheckpointSpacing = cmp.Or(cfg.CheckpointSpacing, defaultCheckpointSpacing)
-	a := &Applier{cfg: cfg, log: cfg.Logger.Named("apply"), feeders: make(map[uint32]*feeder), lanes: make(map[fsm.TP]*lane),
+	a := &Applier{cfg: cfg, log: cfg.Logger.Named("apply"), feeders: make(map[uint32]*feeder), lanes: make(map[uint64]map[int32]*lane),
 		topics: cfg.Topics, notes: cfg.Notes, after: delays{excess: excessAfter, idle: idleAfter, load: loadStallTimeout}}
 	a.flusher = newFlusher(a)
 	a.ctx, a.cancel = context.WithCancelCause(context.Background())
@@ -180,7 +181,25 @@ func (a *Applier) Changes() *watch.Index { return &a.changes }
 func (a *Applier) lane(tp fsm.TP) *lane {
 	a.mu.RLock()
 	defer a.mu.RUnlock()
-	return a.lanes[tp]
+	return a.lanes[tp.Topic][tp.Partition]
+}
+
+func (a *Applier) allLanes() (all []*lane) {
+	a.mu.RLock()
+	defer a.mu.RUnlock()
+	for _, ofTopic := range a.lanes {
+		all = slices.AppendSeq(all, maps.Values(ofTopic))
+	}
+	return all
+}
+
+func (a *Applier) putLane(l *lane) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.lanes[l.tp.Topic] == nil {
+		a.lanes[l.tp.Topic] = make(map[int32]*lane)
+	}
+	a.lanes[l.tp.Topic][l.tp.Partition] = l
 }
 
 // Ready reports whether the local broker serves the partition and holds everything below offset
@@ -273,74 +292,24 @@ func (a *Applier) Err() error {
 	return nil
 }
 
-// PartitionStatus is one partition that is not ready.
-type PartitionStatus struct {
-	Topic     string `json:"topic"`     // the topic's name
-	TopicID   uint64 `json:"topic_id"`  // Lockstep's topic number, not Kafka's UUID
-	Partition int32  `json:"partition"` // the partition's number
-	// State is a word such as "copying", "quarantined" or "rebuilding".
-	State  string    `json:"state"`
-	Reason string    `json:"reason,omitempty"` // why the partition is in this state
-	Since  time.Time `json:"since"`            // when the state began
-	// Salvage is what can be recovered from this replica, if no other replica is complete.
-	Salvage *Salvage `json:"salvage,omitempty"`
-	// BatchKept is true if the broker refuses a batch that may have been acknowledged, and is therefore never truncated.
-	BatchKept bool `json:"batch_kept,omitempty"`
-
-	Attempt Attempt `json:"-"` // zero unless Reason comes from an attempt
-}
-
-// Attempt describes a lane's last attempt to append, which was blocked or has ended. Its outcome remains the partition's Reason
-// until the next attempt has an outcome.
-type Attempt struct {
-	At        time.Time
-	ForRepair bool // the lane interrupted the attempt as a step of a repair, so nothing has failed
-}
-
-// Fails reports whether Reason describes a failure of the broker process that has been running since brokerUp. Steps of a repair
-// and attempts from before brokerUp do not count.
-func (p *PartitionStatus) Fails(brokerUp time.Time) bool {
-	outdated := !p.Attempt.At.IsZero() && p.Attempt.At.Before(brokerUp)
-	return p.Reason != "" && !p.Attempt.ForRepair && !outdated
-}
-
-// GroupStatus is how much of a Raft group's log the local broker has.
-type GroupStatus struct {
-	BrokerApplied   uint64            // the broker has every entry up to it, except quarantined partitions
-	LagSum          uint64            // the sum of all partitions' lag behind the state machine, in entries
-	Partitions      int               // lanes of the group
-	Offline         []PartitionStatus // the partitions that are not ready
-	QueuedBytes     int64             // in memory on the way to the broker
-	QueuedBatches   int64
-	GapOffsets      int64  // what the broker has yet to get of the gaps that it is writing
-	CheckpointIndex uint64 // after a restart, the feeder reads the log from the next entry on
-	DurableIndex    uint64 // the broker has every entry up to it on disk; 0 while a partition is quarantined
-	Spool           *SpoolStatus
-	Backlogs        map[fsm.TP]Backlog
-}
-
-func (a *Applier) Status(group uint32) GroupStatus {
-	f := a.feeders[group]
-	if f == nil {
-		return GroupStatus{}
-	}
-	return f.status()
-}
-
 func (a *Applier) startLane(l *lane, inCheckpoint bool) {
 	p := &pipe{l: l, inCheckpoint: inCheckpoint, oldRefusal: l.refusal.saved != nil}
-	a.mu.Lock()
-	a.lanes[l.tp] = l
-	a.mu.Unlock()
+	l.f.exceptions.add(l)
+	a.putLane(l)
 	a.wg.Go((&worker{l: l, p: p, retries: retries{backoff: minBackoff}}).run)
 }
 
+// dropLane is called with the feeder's mu held.
 func (a *Applier) dropLane(tp fsm.TP) {
 	a.mu.Lock()
-	l := a.lanes[tp]
-	delete(a.lanes, tp)
+	l := a.lanes[tp.Topic][tp.Partition]
+	delete(a.lanes[tp.Topic], tp.Partition)
+	if len(a.lanes[tp.Topic]) == 0 {
+		delete(a.lanes, tp.Topic)
+	}
 	a.mu.Unlock()
 	if l != nil {
+		l.unlistForGood()
 		l.cancel(ErrClosed)
 	}
 	a.fetcher.ForgetLogStart(tp)

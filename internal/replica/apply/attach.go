@@ -11,6 +11,7 @@ import (
 	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/replica/apply/catchup"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/sys/failpoint"
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
@@ -53,8 +54,8 @@ func (conn *connection) findLog(ctx context.Context) error {
 	if err := p.followBinding(); err != nil {
 		return err
 	}
-	if s.shown.state == StateOpening {
-		l.enter(detached{}, laneStatus{state: StateConnecting})
+	if s.condition.state == replicastate.Opening {
+		l.enter(detached{}, laneCondition{state: replicastate.Connecting})
 	}
 	mayRepeat := !conn.sess.Fences() || p.sentOld // the broker would not recognise a duplicate
 	if mayRepeat && !p.noLateAppends && !watch.Pause(ctx, lateAppends) {

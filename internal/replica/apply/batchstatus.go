@@ -5,6 +5,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/replica/apply/backlog"
+	"lockstep/internal/replica/replicastate"
 )
 
 // These values say whether a node's broker has a batch. A node whose broker refuses a batch asks the other nodes about it.
@@ -45,8 +46,8 @@ func (b Batch) truncatedBy(c backlog.Truncation) bool {
 // Votes are kept in memory only. A restart also disconnects all waiting clients. After it, this node responds to
 // clients about that batch only as the leader of a later term. Such a leader has either applied the truncation, or the
 // truncation was never committed.
-func (rb RefusedBatches) BatchStatus(b Batch, voteFor int32) string {
-	l := rb.a.lane(b.TP)
+func (a *Applier) BatchStatus(b Batch, voteFor int32) string {
+	l := a.lane(b.TP)
 	if l == nil {
 		return BatchUnknown
 	}
@@ -64,7 +65,7 @@ type batchReporter struct {
 
 func (r batchReporter) batchStatus(b Batch, voteFor int32) string {
 	switch {
-	case r.requests.quarantine != "" || r.shown.state == StateClosed:
+	case r.requests.quarantine != "" || r.condition.state == replicastate.Closed:
 		return BatchUnknown
 	case slices.ContainsFunc(r.history.truncations, b.truncatedBy):
 		return BatchUnknown // the asking node has not read the truncation yet
@@ -107,7 +108,7 @@ func (r batchReporter) rememberedRefusal() *Refusal {
 		return nil
 	}
 	return &Refusal{Group: r.l.f.id, TP: r.l.tp, Topic: r.l.name, Index: t.Index, Offset: t.Offset, Sequence: t.Details.Sequence,
-		Hash: t.Details.Hash, Code: t.Details.Code, Message: t.Details.Message, Since: r.shown.since, Certain: t.Details.Certain}
+		Hash: t.Details.Hash, Code: t.Details.Code, Message: t.Details.Message, Since: r.condition.since, Certain: t.Details.Certain}
 }
 
 // addVote grants a truncation vote to the node with id to, or to nobody if to is 0. It returns false if the batch is certain, or
@@ -130,8 +131,8 @@ func (r batchReporter) mayBeAcknowledged(b Batch) bool {
 }
 
 // ReleaseVote releases the truncation vote of a node that will not truncate. Once no vote is left, the lane continues.
-func (rb RefusedBatches) ReleaseVote(tp fsm.TP, to int32) {
-	if l := rb.a.lane(tp); l != nil {
+func (a *Applier) ReleaseVote(tp fsm.TP, to int32) {
+	if l := a.lane(tp); l != nil {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		delete(l.refusal.votes, to)

@@ -138,6 +138,7 @@ func (f *feeder) loadCheckpoint() error {
 func (f *feeder) continueFrom(state *fsm.Group) (old *fsm.Group) {
 	old = f.machine
 	f.machine = state
+	f.suspension.generation++
 	f.setCursor(state.Index)
 	f.sources.Index.Reset(state.Index)
 	f.cache.raiseCheckpointIndex(state.Index)

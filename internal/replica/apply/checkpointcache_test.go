@@ -1,6 +1,10 @@
 package apply
 
-import "testing"
+import (
+	"testing"
+
+	"lockstep/internal/replica/replicastate"
+)
 
 // If a lane starts over at a leader's snapshot, its partition is offline until it has compared its
 // broker, because what the broker lacks is unknown.
@@ -24,7 +28,7 @@ func TestLaneIsTroubledUntilItComparedANewCheckpoint(t *testing.T) {
 	w.logs[1].install(w.heads[1])
 	<-looks
 	s := w.applier.Status(1)
-	if len(s.Offline) != 1 || s.Offline[0].State != string(StateConnecting) {
+	if len(s.Offline) != 1 || s.Offline[0].State != replicastate.Connecting {
 		t.Errorf("while it looks: %+v", s)
 	}
 	close(release)

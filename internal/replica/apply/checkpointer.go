@@ -191,17 +191,17 @@ func (f *feeder) blocked(index uint64, pass bool) (copies map[fsm.TP]int64, bloc
 	}
 
 	copies = make(map[fsm.TP]int64)
-	for tp, l := range f.lanes {
+	for _, l := range f.exceptions.all() {
 		s := l.holdsBack(index)
 		if s == nil {
 			continue
 		}
-		if !pass || s.shown.state.quarantined() || !l.belowCheckpoint(s) {
+		if !pass || s.condition.state.IsQuarantined() || !l.belowCheckpoint(s) {
 			return nil, true
 		}
-		copies[tp] = 0
+		copies[l.tp] = 0
 		if s.compared() { // otherwise the broker may have lost what it acknowledged
-			copies[tp] = s.progress.acked
+			copies[l.tp] = s.progress.acked
 		}
 	}
 	return copies, false
@@ -351,7 +351,7 @@ func (f *feeder) stalled(index uint64, up bool) bool {
 		return true
 	}
 	stalled := false
-	for _, l := range f.lanes {
+	for _, l := range f.exceptions.all() {
 		s := l.view()
 		blocks := s.blocks(index)
 		longWait := s.progress.target > 0 || s.cursor.source == fromSegmentFiles || l.txnUnsupported(s)

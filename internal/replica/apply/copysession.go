@@ -7,6 +7,7 @@ import (
 
 	"lockstep/fsm/partlog"
 	"lockstep/internal/replica/apply/backlog"
+	"lockstep/internal/replica/replicastate"
 )
 
 // A broker processes one request of a connection at a time. So batches copied from peers get connections of their own:
@@ -44,7 +45,7 @@ func (conn *connection) route(ctx context.Context, it *backlog.Item, now time.Ti
 	p := conn.p
 	c := conn.copies
 	plainCopy := it.Copied && (it.Kind == partlog.Records || it.Kind == partlog.Filler)
-	separate := plainCopy && p.l.view().shown.state == StateCopying && conn.sess.Fences()
+	separate := plainCopy && p.l.view().condition.state == replicastate.Copying && conn.sess.Fences()
 	small := max(it.Length, int(it.Count)) < smallCopy
 	choose := separate && (c == nil || c.small != small && now.Sub(c.chosen) > keepSession)
 	switch {

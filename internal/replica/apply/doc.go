@@ -16,14 +16,15 @@
 // worker.go runs a lane through its phases: attach.go, fill.go, follow.go and recover.go. They get their batches from cursor.go, and
 // send them through connection.go and pipe.go. feeder.go reads the Raft log, and checkpointer.go decides how much of it may be trimmed.
 //
-// A lane's mu guards laneState. Each method that takes it handles one event, and all other code reads a copy from lane.view.
+// A lane's mu guards laneState. Each method that takes it handles one event, and all other code reads a copy from lane.view. Code
+// that asks about all lanes visits only those that are not settled (exceptions.go), and status.go reports on them.
 // The feeder's lock is always taken before a lane's lock, and the callbacks of waiters run with no lock held.
 //
 // # Invariants
 //
 //   - On every connection, a lane compares the broker's log end offset and last batch with the committed log before it appends.
 //     It checks the base offset in every response.
-//   - A partition is served only while its lane is in StateReady. A replica that differs from the committed log is quarantined:
+//   - A partition is served only while its lane is Ready. A replica that differs from the committed log is quarantined:
 //     it is not served until its topic has been deleted on this broker and copied again, which is called a rebuild (package
 //     rebuild).
 //   - The checkpoint passes a batch only when the batch is on disk, on the broker or in package spool. The Raft log is never
@@ -69,7 +70,7 @@
 // On connecting, the broker's last stable offset must equal the state machine's at the broker's log end offset. It may be higher
 // only if the broker never saw the open transaction, because that began below the log start offset or in a part that was copied
 // without transactions. A broker that has failed the transaction self-test gets nothing of a partition that has had a
-// transaction. Its lane stays in StateConnecting, so the node transfers its leadership. A broker that has not been tested yet is
+// transaction. Its lane stays Connecting, so the node transfers its leadership. A broker that has not been tested yet is
 // trusted.
 //
 // # Unusual logs on the broker

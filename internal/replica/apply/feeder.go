@@ -1,7 +1,6 @@
 package apply
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -42,6 +41,7 @@ type feeder struct {
 	checkpoints checkpointer
 	spool       spooler
 	suspension  suspension
+	exceptions  exceptions
 
 	mu          sync.Mutex // guards what follows; held while an entry is dispatched
 	machine     *fsm.Group // nil until the first checkpoint is loaded
@@ -279,14 +279,13 @@ func (f *feeder) dispatchCommand(index uint64, r *fsm.Result) {
 	}
 }
 
-// followCatalog deletes and creates the broker's topics after an entry of the catalog's Raft log. Both steps visit every topic, so
-// they run once for an entry, however many commands it has. f.mu is held.
+// followCatalog deletes and creates the broker's topics after an entry of the catalog's Raft log. f.mu is held.
 func (f *feeder) followCatalog(results []fsm.Result) {
 	applied := func(kinds ...fsm.Kind) bool {
 		return slices.ContainsFunc(results, func(r fsm.Result) bool { return r.Verdict == fsm.Done && slices.Contains(kinds, r.Kind) })
 	}
 	if applied(fsm.KindTopicClosed) {
-		f.a.topics.RemoveDeleted(f.suspension.reader, f.machine.Catalog.WasDeleted)
+		f.a.topics.RemoveNewlyDeleted(f.suspension.reader, f.machine.Catalog)
 	}
 	if applied(fsm.KindTopicOpened, fsm.KindTopicConfigured, fsm.KindPlaceGroup) {
 		f.a.topics.CreateCatalogTopics(f.machine.Catalog)
@@ -333,36 +332,4 @@ func (f *feeder) truncate(index uint64, r *fsm.Result) {
 		"topic", l.name, "partition", r.TP.Partition, "group", f.id, "offset", r.BaseOffset)
 	f.a.countPath(PathTruncate)
 	f.afterUnlock.callbacks = append(f.afterUnlock.callbacks, func() { gone.notify(why) })
-}
-
-func (f *feeder) status() GroupStatus {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.suspension.unloaded {
-		return GroupStatus{}
-	}
-	s := GroupStatus{BrokerApplied: f.cursor, Partitions: len(f.lanes), QueuedBytes: f.load.Bytes.Load(), QueuedBatches: f.load.Batches.Load(), CheckpointIndex: f.cache.checkpointIndex.Load()}
-	s.Spool = f.spoolStatus()
-	f.checkpoints.pendingMu.Lock()
-	s.DurableIndex = f.checkpoints.durable
-	f.checkpoints.pendingMu.Unlock()
-	next := f.log.Applied().Get() + 1
-	for _, l := range f.lanes {
-		oldest, offline := l.status()
-		s.LagSum += next - min(next, cmp.Or(oldest, f.cursor+1))
-		if oldest > 0 && oldest-1 < s.BrokerApplied {
-			s.BrokerApplied = oldest - 1
-		}
-		if oldest > 0 {
-			s.addBacklog(l.lane, oldest)
-			s.addGap(l.lane, f.machine.Partitions[l.tp])
-		}
-		if offline != nil {
-			s.Offline = append(s.Offline, *offline)
-			if st := State(offline.State); st == StateQuarantined || st == StateRebuilding {
-				s.DurableIndex = 0
-			}
-		}
-	}
-	return s
 }

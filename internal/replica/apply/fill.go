@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/sys/watch"
 )
 
@@ -71,7 +72,7 @@ func (conn *connection) appendDuring(ctx context.Context, why string, compare fu
 func (conn *connection) showFilling(s *laneState, why string) {
 	l := conn.p.l
 	if refused := s.refusal.current; refused != nil {
-		l.enter(filling{}, laneStatus{state: StateRefused, reason: refused.String()})
+		l.enter(filling{}, laneCondition{state: replicastate.Refused, reason: refused.String()})
 		return
 	}
 
@@ -81,7 +82,7 @@ func (conn *connection) showFilling(s *laneState, why string) {
 	if stalled := l.copied.whyStalled(); stalled != "" {
 		why += "; " + stalled
 	}
-	l.enter(filling{}, laneStatus{state: StateCopying, reason: why})
+	l.enter(filling{}, laneCondition{state: replicastate.Copying, reason: why})
 }
 
 // finishCopy is the last step. After a copy it may return errReconnect, because reconnecting deletes the leading fillers and compares

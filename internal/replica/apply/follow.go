@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"lockstep/internal/replica/apply/backlog"
+	"lockstep/internal/replica/replicastate"
 )
 
 // following is the phase in which a lane serves its partition. It has all that the lane keeps ahead of its broker, so no other phase
@@ -31,11 +32,11 @@ func (conn *connection) follow(ctx context.Context) error {
 //
 //go:noinline
 func (l *lane) beginFollowing() {
-	l.enter(&following{l: l, tail: backlog.Tail{Group: &l.f.load}}, laneStatus{state: StateReady})
+	l.enter(&following{l: l, tail: backlog.Tail{Group: &l.f.load}}, laneCondition{state: replicastate.Ready})
 }
 
-// endFollowing leaves the shown state to the next phase. A lane that only drops truncated batches thus goes on serving.
-func (l *lane) endFollowing() { l.enter(filling{}, l.view().shown) }
+// endFollowing leaves the replica's state to the next phase. A lane that only drops truncated batches thus goes on serving.
+func (l *lane) endFollowing() { l.enter(filling{}, l.view().condition) }
 
 // staysComplete returns errIncomplete when a catch-up must copy from a peer, or has found an offset gap in the copy.
 func (l *lane) staysComplete() (bool, error) {

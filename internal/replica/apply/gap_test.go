@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/sys/watch"
 )
 
@@ -23,7 +24,7 @@ func TestNoVoteToTruncateAGap(t *testing.T) {
 	r := w.refusedAt(tpA, at)
 	w.await("the lane pauses", func() bool {
 		s := w.applier.lane(tpA).view()
-		return s.requests.cancelAttempt == nil && s.shown.state == StateRefused
+		return s.requests.cancelAttempt == nil && s.condition.state == replicastate.Refused
 	})
 	if vote := w.applier.BatchStatus(r.Batch(), 2); vote != BatchUnknown || !r.Certain {
 		t.Fatalf("the vote is %q for %+v", vote, r)

@@ -24,7 +24,7 @@ func (l laneInput) push(it backlog.Item, entryBytes int) {
 		l.history.transactions = true
 	}
 	l.history.work.Committed += workOf(&it.Item)
-	if l.cursor.source != fromFeeder || l.shown.state.inactive() || l.history.truncations.Removed(&it) {
+	if l.cursor.source != fromFeeder || l.inactive() || l.history.truncations.Removed(&it) {
 		return
 	}
 	if it.Index != l.cursor.entry && !l.hasRoomFor(&it) {
@@ -78,7 +78,7 @@ func (l laneInput) truncate(c backlog.Truncation) (gone waiters, why *Truncation
 	l.refusal.votes.Drop(func(p *backlog.TruncationVote) bool { return p.Index < c.Index })
 	l.progress.truncate(offset)
 	l.forgetAhead()
-	if l.shown.state.inactive() {
+	if l.inactive() {
 		return nil, why
 	}
 	if l.progress.acked > offset && l.requests.quarantine == "" {

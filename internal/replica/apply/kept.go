@@ -1,7 +1,6 @@
 package apply
 
 import (
-	"maps"
 	"math"
 	"slices"
 
@@ -45,11 +44,7 @@ func (f *feeder) releaseKept() {
 	if !f.promises.keeping.Swap(false) {
 		return
 	}
-	f.mu.Lock()
-	lanes := slices.Collect(maps.Values(f.lanes))
-	f.mu.Unlock()
-
-	for _, l := range lanes {
+	for _, l := range f.exceptions.all() {
 		q := l.view().quarantine()
 		if q == nil || !q.keepsEntry(math.MaxUint64) {
 			continue

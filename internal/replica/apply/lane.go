@@ -3,43 +3,13 @@ package apply
 import (
 	"context"
 	"fmt"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"lockstep/fsm"
 	"lockstep/internal/replica/apply/backlog"
+	"lockstep/internal/replica/replicastate"
 )
-
-// State is a lane's state, as status shows it.
-type State string
-
-// The states of a lane:
-//
-//	opening      the lane has not yet found or created its topic on the broker
-//	attaching    the lane connects to the broker, or compares the broker's log with the committed log
-//	copying      the lane fetches batches from a peer's broker, because the Raft log no longer holds them
-//	ready        the lane appends
-//	refused      the broker permanently rejects a committed batch
-//	quarantined  the broker's replica differs from the committed log, and is not served
-//	rebuilding   the quarantined topic is deleted and created again
-//	closed       the topic was deleted, or the node stops
-const (
-	StateOpening     State = "opening"
-	StateConnecting  State = "attaching"
-	StateCopying     State = "copying"
-	StateReady       State = "ready"
-	StateRefused     State = "refused"
-	StateQuarantined State = "quarantined"
-	StateRebuilding  State = "rebuilding"
-	StateClosed      State = "closed"
-)
-
-// quarantined reports whether the replica is quarantined, which includes its rebuild.
-func (s State) quarantined() bool { return s == StateQuarantined || s == StateRebuilding }
-
-// inactive reports whether the lane takes no batches.
-func (s State) inactive() bool { return s.quarantined() || s == StateClosed }
 
 // lane is the worker that applies one partition to the local broker. Its goroutine runs through the phases in worker.go, and each phase
 // keeps its own state. This struct has what outlives a phase, and what other goroutines need to see.
@@ -60,25 +30,26 @@ type lane struct {
 	readers tailReaders
 	copied  copyNotes
 
-	mu sync.Mutex // guards laneState; taken to change it, and by view
+	mu laneLock // guards laneState; taken to change it, and by view
 	laneState
 }
 
 // laneState is the part of a lane whose fields must agree with each other. Code that only reads it takes a copy from view.
 type laneState struct {
-	phase    phase
-	shown    laneStatus
-	requests laneRequests
-	cursor   batchCursor
-	queue    backlog.Queue
-	progress laneProgress
-	history  logHistory
-	refusal  laneRefusal
+	phase     phase
+	condition laneCondition
+	requests  laneRequests
+	cursor    batchCursor
+	queue     backlog.Queue
+	progress  laneProgress
+	history   logHistory
+	refusal   laneRefusal
 }
 
-// laneStatus is what status shows of a lane. Only the lane's goroutine changes it, except for showRebuilding.
-type laneStatus struct {
-	state  State
+// laneCondition is the state of a lane's replica, with a reason for operators. A lane is Opening, Connecting, Copying, Ready, Refused,
+// Quarantined, Rebuilding or Closed, and GroupStatus.Table tells more states apart. Only the lane's goroutine changes it, except for showRebuilding.
+type laneCondition struct {
+	state  replicastate.State
 	reason string
 	since  time.Time
 
@@ -92,12 +63,12 @@ func newLane(f *feeder, tp fsm.TP, o *fsm.Open, index uint64, part *fsm.Partitio
 	l.adopted = adoptedLog{end: o.AdoptedEnd(tp.Partition), unhashed: o.Adopted.Unhashed(tp.Partition), gapsEnd: o.Adopted.GapsEnd(tp.Partition)}
 	l.ctx, l.cancel = context.WithCancelCause(f.a.ctx)
 	l.laneState = laneState{
-		phase:    detached{},
-		shown:    laneStatus{state: StateOpening, since: time.Now()},
-		requests: newLaneRequests(),
-		cursor:   batchCursor{source: fromFeeder},
-		queue:    backlog.Queue{Group: &f.load, Room: make(chan struct{}, 1)},
-		progress: laneProgress{oldest: max(index, 1), startIndex: index},
+		phase:     detached{},
+		condition: laneCondition{state: replicastate.Opening, since: time.Now()},
+		requests:  newLaneRequests(),
+		cursor:    batchCursor{source: fromFeeder},
+		queue:     backlog.Queue{Group: &f.load, Room: make(chan struct{}, 1)},
+		progress:  laneProgress{oldest: max(index, 1), startIndex: index},
 	}
 
 	q, _ := f.a.notes.Quarantines.Get(tp)
@@ -135,10 +106,15 @@ func (l *lane) copyState() laneState {
 // acked returns the offset below which the broker is verified to have every batch. Only the lane's goroutine changes it.
 func (l *lane) acked() int64 { return l.view().progress.acked }
 
+// inactive reports whether the lane takes no batches.
+func (s *laneState) inactive() bool {
+	return s.condition.state.IsQuarantined() || s.condition.state == replicastate.Closed
+}
+
 // serves reports whether the broker's replica is a correct prefix of the committed log. It returns false as soon as a batch is
 // refused or a quarantine is requested, even before the lane's state changes.
 func (s *laneState) serves() bool {
-	return s.shown.state == StateReady && s.requests.quarantine == "" && s.refusal.current == nil
+	return s.condition.state == replicastate.Ready && s.requests.quarantine == "" && s.refusal.current == nil
 }
 
 // isWhole reports whether the broker serves the partition, and has all that it ever had.
@@ -168,7 +144,7 @@ func (s *laneState) blocks(index uint64) bool {
 	if q := s.quarantine(); q != nil {
 		return q.keepsEntry(index)
 	}
-	return s.shown.state != StateClosed && s.mayLack(index)
+	return s.condition.state != replicastate.Closed && s.mayLack(index)
 }
 
 // unblock wakes the flusher if it waited for this lane. l.mu is held.
@@ -181,23 +157,23 @@ func (l *lane) unblock() {
 // status returns laneProgress.oldest, and a status unless the partition is ready.
 func (l *lane) status() (oldest uint64, offline *PartitionStatus) {
 	s := l.view()
-	shown := s.shown
-	if shown.state == StateReady {
+	condition := s.condition
+	if condition.state == replicastate.Ready {
 		switch start := l.start.get(); {
 		case start.inDoubt():
-			shown.since = start.aheadAt.At
-			shown.reason = fmt.Sprintf("the broker's log starts at offset %d, and the committed one at %d", start.ahead, start.want)
+			condition.since = start.aheadAt.At
+			condition.reason = fmt.Sprintf("the broker's log starts at offset %d, and the committed one at %d", start.ahead, start.want)
 		case s.compared() && !s.requests.restart:
 			return s.progress.oldest, nil
 		default: // the lane is about to reconnect, and oldest is unknown until then
-			shown.since = time.Now()
-			shown.reason = "comparing the broker's log with a newer checkpoint"
+			condition.since = time.Now()
+			condition.reason = "comparing the broker's log with a newer checkpoint"
 		}
-		shown.state = StateConnecting
+		condition.state = replicastate.Connecting
 	}
 
-	offline = &PartitionStatus{Topic: l.name, TopicID: l.tp.Topic, Partition: l.tp.Partition, State: string(shown.state), Reason: shown.reason,
-		Since: shown.since, Attempt: shown.attempt, BatchKept: s.refusal.current != nil && s.refusal.current.Certain}
+	offline = &PartitionStatus{Topic: l.name, TopicID: l.tp.Topic, Partition: l.tp.Partition, State: condition.state, Reason: condition.reason,
+		Since: condition.since, Attempt: condition.attempt, BatchKept: s.refusal.current != nil && s.refusal.current.Certain}
 	l.addSalvage(s, offline)
 	return s.progress.oldest, offline
 }

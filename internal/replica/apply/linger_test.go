@@ -7,6 +7,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/apply/backlog"
+	"lockstep/internal/replica/replicastate"
 )
 
 // followerWorld is a follower with two partitions. Its lingering batches wait for an hour (newLocal). sent
@@ -118,7 +119,7 @@ func TestLingeringBatchOfADeletedTopic(t *testing.T) {
 	w.await("the lane ends", func() bool {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		return l.shown.state == StateClosed
+		return l.condition.state == replicastate.Closed
 	})
 }
 

@@ -33,7 +33,9 @@ func (s startOffsets) due(acked int64) (to int64, due bool) {
 }
 
 // inDoubt reports whether the broker may be missing records that consumers expect to find.
-func (s startOffsets) inDoubt() bool { return s.atConnect && s.ahead > s.want }
+func (s startOffsets) inDoubt() bool { return s.atConnect && s.isAhead() }
+
+func (s startOffsets) isAhead() bool { return s.ahead > s.want }
 
 // logStart has a lane's startOffsets, and who waits for them. Any goroutine may call its methods.
 type logStart struct {
@@ -122,6 +124,9 @@ func (s *logStart) acceptWaiters() { s.refuseWaiters(nil) }
 // noteBrokerStart notes where the broker's log starts.
 func (l *lane) noteBrokerStart(start int64, connecting bool) {
 	lowered, doubtChanged := l.start.observe(start, l.f.now(), connecting)
+	if l.start.get().isAhead() {
+		l.noteStartAhead()
+	}
 	if lowered {
 		watch.Signal(l.requests.wake)
 	}
@@ -130,22 +135,16 @@ func (l *lane) noteBrokerStart(start int64, connecting bool) {
 	}
 }
 
-// LogStarts is what retention needs to know about the log start offsets on the broker. Any goroutine may call its methods after Open.
-type LogStarts struct{ a *Applier }
-
-// LogStarts returns that part of the applier.
-func (a *Applier) LogStarts() LogStarts { return LogStarts{a} }
-
 // StartsAhead returns the partitions whose broker has deleted records by itself, with its log start. A partition is listed until
 // AcceptStart, QuarantineStart, or a commit of that offset. Any goroutine may call it after Open.
-func (ls LogStarts) StartsAhead() map[fsm.TP]int64 {
+func (a *Applier) StartsAhead() map[fsm.TP]int64 {
 	out := make(map[fsm.TP]int64)
-	for _, f := range ls.a.feeders {
+	for _, f := range a.feeders {
 		f.mu.Lock()
-		for tp, l := range f.lanes {
+		for _, l := range f.exceptions.all() {
 			s := l.start.get()
-			if s.ahead > s.want && l.view().serves() && f.hasReadUpTo(s.aheadAt) {
-				out[tp] = s.ahead
+			if s.isAhead() && l.view().serves() && f.hasReadUpTo(s.aheadAt) {
+				out[l.tp] = s.ahead
 			}
 		}
 		f.mu.Unlock()
@@ -154,15 +153,15 @@ func (ls LogStarts) StartsAhead() map[fsm.TP]int64 {
 }
 
 // AcceptStart lets a partition of StartsAhead be served as it is.
-func (ls LogStarts) AcceptStart(tp fsm.TP) {
-	if l := ls.a.lane(tp); l != nil && l.start.accept() {
-		ls.a.bump()
+func (a *Applier) AcceptStart(tp fsm.TP) {
+	if l := a.lane(tp); l != nil && l.start.accept() {
+		a.bump()
 	}
 }
 
 // QuarantineStart quarantines a partition of StartsAhead, unless its log start has changed.
-func (ls LogStarts) QuarantineStart(tp fsm.TP, start int64, reason string) {
-	l := ls.a.lane(tp)
+func (a *Applier) QuarantineStart(tp fsm.TP, start int64, reason string) {
+	l := a.lane(tp)
 	if l == nil {
 		return
 	}
@@ -173,8 +172,8 @@ func (ls LogStarts) QuarantineStart(tp fsm.TP, start int64, reason string) {
 }
 
 // Emptied reports whether a topic's replicas are idle, and all their records are below the committed log start offsets.
-func (ls LogStarts) Emptied(topic uint64) bool {
-	return !slices.ContainsFunc(ls.a.lanesOf(topic), func(l *lane) bool {
+func (a *Applier) Emptied(topic uint64) bool {
+	return !slices.ContainsFunc(a.lanesOf(topic), func(l *lane) bool {
 		s := l.view()
 		return !s.idle() || s.progress.acked > l.start.get().want
 	})
@@ -233,8 +232,8 @@ func (p *pipe) deleteRecords(ctx context.Context) error {
 // WhenStarted calls fn once, when the local broker's log of a partition starts at offset or
 // above, or with the error that prevents it. The committed log start must have reached offset.
 // Any goroutine may call fn, also this one, so fn must not block.
-func (ls LogStarts) WhenStarted(tp fsm.TP, offset int64, fn func(error)) {
-	l := ls.a.lane(tp)
+func (a *Applier) WhenStarted(tp fsm.TP, offset int64, fn func(error)) {
+	l := a.lane(tp)
 	if l == nil {
 		fn(ErrNotOpen)
 		return

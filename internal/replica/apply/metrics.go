@@ -35,7 +35,7 @@ type counts struct {
 	changes     atomic.Uint64 // state changes of lanes, for Changes; not a metric
 }
 
-// Metrics are counters since the process started. monitor.Report (internal/cluster/monitor/recovery.go) copies them into the
+// Metrics are counters since the process started. announce.Report (internal/cluster/announce/recovery.go) copies them into the
 // RecoveryReport of the node's announcement, the status that it sends to its peers. collectRecovery
 // (internal/admin/metrics.go) exports them to Prometheus as lockstep_recoveries_total, lockstep_broker_flushes_total and
 // lockstep_broker_flush_errors_total. Unflushed is not exported: lockstep status reports it.

@@ -1,6 +1,10 @@
 package apply
 
-import "time"
+import (
+	"time"
+
+	"lockstep/internal/replica/replicastate"
+)
 
 // phase is what other goroutines need to know of the phase in which a lane's goroutine is. A lane has exactly one, so the state of two
 // phases never exists together. It is detached, filling, a *following or a *quarantine.
@@ -34,9 +38,9 @@ func (s *laneState) compared() bool { return s.phase == filling{} || s.following
 
 // enter changes the lane's phase and status, calls the waiters that are now served, and announces a new state. Only the lane's
 // goroutine calls it.
-func (l *lane) enter(p phase, shown laneStatus) {
+func (l *lane) enter(p phase, condition laneCondition) {
 	l.mu.Lock()
-	changed := l.setPhase(p, shown)
+	changed := l.setPhase(p, condition)
 	served := l.takeServed()
 	l.mu.Unlock()
 
@@ -46,19 +50,19 @@ func (l *lane) enter(p phase, shown laneStatus) {
 	}
 }
 
-// setPhase reports whether the shown state has changed. It sets shown.since. l.mu is held.
-func (l *lane) setPhase(p phase, shown laneStatus) (changed bool) {
+// setPhase reports whether the replica's state has changed. It sets condition.since. l.mu is held.
+func (l *lane) setPhase(p phase, condition laneCondition) (changed bool) {
 	if l.phase != p {
 		l.forgetAhead()
 		l.phase = p
 	}
 
-	changed = l.shown.state != shown.state
-	shown.since = l.shown.since
+	changed = l.condition.state != condition.state
+	condition.since = l.condition.since
 	if changed {
-		shown.since = time.Now()
+		condition.since = time.Now()
 	}
-	l.shown = shown
+	l.condition = condition
 	l.unblock()
 	return changed
 }
@@ -67,29 +71,29 @@ func (l *lane) setPhase(p phase, shown laneStatus) (changed bool) {
 // committed batch, the refusal replaces reason, and showOffline returns true.
 func (l *lane) showOffline(reason string, forRepair bool) (refused bool) {
 	s := l.view()
-	shown := laneStatus{state: s.shown.state, reason: reason, attempt: Attempt{At: time.Now(), ForRepair: forRepair}}
+	condition := laneCondition{state: s.condition.state, reason: reason, attempt: Attempt{At: time.Now(), ForRepair: forRepair}}
 	switch {
 	case s.refusal.current != nil:
-		shown.state = StateRefused
-		shown.reason = s.refusal.current.String()
-	case shown.state == StateReady, shown.state == StateCopying:
-		shown.state = StateConnecting
+		condition.state = replicastate.Refused
+		condition.reason = s.refusal.current.String()
+	case condition.state == replicastate.Ready, condition.state == replicastate.Copying:
+		condition.state = replicastate.Connecting
 	}
-	l.enter(detached{}, shown)
+	l.enter(detached{}, condition)
 	return s.refusal.current != nil
 }
 
 // stopServing enters a quarantine or ends the lane. It fails all waiters with err, and releases the lane's memory.
-func (l *lane) stopServing(p phase, shown laneStatus, err error) {
+func (l *lane) stopServing(p phase, condition laneCondition, err error) {
 	l.mu.Lock()
 	l.dropAllBatches()
 	l.requests.clear()
 	l.progress.oldest = 0
 	l.refusal.current = nil
-	if shown.state == StateQuarantined {
+	if condition.state == replicastate.Quarantined {
 		l.requests.quarantine = ""
 	}
-	l.setPhase(p, shown)
+	l.setPhase(p, condition)
 	all := append(l.requests.waiters, l.start.refuseWaiters(err)...)
 	l.requests.waiters = nil
 	l.mu.Unlock()

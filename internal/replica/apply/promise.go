@@ -3,8 +3,6 @@ package apply
 import (
 	"context"
 	"errors"
-	"maps"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -39,16 +37,10 @@ type groupPromises struct {
 	cursor   atomic.Uint64 // the feeder's, which goes back when the lanes are dropped
 }
 
-// Promises is what a leader's clients get ahead of its broker. Any goroutine may call its methods after Open.
-type Promises struct{ a *Applier }
-
-// Promises returns that part of the applier.
-func (a *Applier) Promises() Promises { return Promises{a} }
-
 // AllowPromises says whether this node leads a group, and is not stopping. At first it does not. One goroutine calls it for
 // each group.
-func (p Promises) AllowPromises(group uint32, allowed bool) {
-	if f := p.a.feeders[group]; f != nil && f.promises.allowed.Swap(allowed) && !allowed {
+func (a *Applier) AllowPromises(group uint32, allowed bool) {
+	if f := a.feeders[group]; f != nil && f.promises.allowed.Swap(allowed) && !allowed {
 		f.promises.ended.Set(f.promises.ended.Get() + 1)
 		f.linger.hurry()
 	}
@@ -105,7 +97,7 @@ func (l *lane) owed(pollUntil time.Time) debt {
 
 // AwaitPromised waits until the broker has every batch of some partitions that was promised before the call. It returns the indexes
 // of the partitions for which it has not. poll is how long the caller will then wait at the broker for more.
-func (p Promises) AwaitPromised(ctx context.Context, partitions []fsm.TP, poll time.Duration) (failed []int) {
+func (a *Applier) AwaitPromised(ctx context.Context, partitions []fsm.TP, poll time.Duration) (failed []int) {
 	type awaited struct {
 		index int
 		lane  *lane
@@ -114,7 +106,7 @@ func (p Promises) AwaitPromised(ctx context.Context, partitions []fsm.TP, poll t
 	var debts []awaited
 	pollUntil := time.Now().Add(poll)
 	for i, tp := range partitions {
-		l := p.a.lane(tp)
+		l := a.lane(tp)
 		if l == nil {
 			failed = append(failed, i)
 		} else if d := l.owed(pollUntil); d.pending() {
@@ -161,13 +153,9 @@ func (l *lane) awaitStored(ctx context.Context, end int64) error {
 
 // FlushPromised gives the broker every promised batch before the node stops, and reports whether it has them all. It does not wait for
 // a broker that is down. The Raft log keeps the batches in any case.
-func (p Promises) FlushPromised(ctx context.Context) bool {
-	p.a.mu.RLock()
-	lanes := slices.Collect(maps.Values(p.a.lanes))
-	p.a.mu.RUnlock()
-
+func (a *Applier) FlushPromised(ctx context.Context) bool {
 	all := true
-	for _, l := range lanes {
+	for _, l := range a.exceptions() {
 		owes, serves := l.flushPromised()
 		for owes && serves && watch.Pause(ctx, time.Millisecond) {
 			owes, serves = l.flushPromised()

@@ -12,6 +12,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 )
@@ -127,7 +128,7 @@ func TestNoVoteToTruncateACertainBatch(t *testing.T) {
 			l := w.applier.lane(tpA)
 			l.mu.Lock()
 			defer l.mu.Unlock()
-			return l.requests.cancelAttempt == nil && l.shown.state == StateRefused
+			return l.requests.cancelAttempt == nil && l.condition.state == replicastate.Refused
 		})
 		if vote := w.applier.BatchStatus(r.Batch(), 2); vote != BatchUnknown || !r.Certain || !w.applier.Status(1).Offline[0].BatchKept {
 			t.Fatalf("the vote is %q for %+v", vote, r)

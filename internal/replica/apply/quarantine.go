@@ -6,6 +6,7 @@ import (
 
 	"lockstep/internal/replica/apply/store"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/sys/watch"
 )
 
@@ -31,7 +32,7 @@ func (r *laneRequests) quarantineError() error {
 // may call it; the first reason counts. It returns at once: the lane stops serving, and its goroutine does the rest.
 func (l *lane) startQuarantine(reason string) {
 	l.mu.Lock()
-	if l.requests.quarantine == "" && !l.shown.state.inactive() {
+	if l.requests.quarantine == "" && !l.inactive() {
 		l.requests.quarantine = reason
 	}
 	if err := l.requests.quarantineError(); err != nil {
@@ -59,7 +60,7 @@ func (w *worker) waitInQuarantine(reason string) bool {
 	defer stopExamining()
 	q := &quarantine{index: stored.From, keeps: stored.Keeps, over: make(chan struct{}, 1), stopExamining: stopExamining}
 	w.p.forgetBatches()
-	l.stopServing(q, laneStatus{state: StateQuarantined, reason: reason}, ErrQuarantined)
+	l.stopServing(q, laneCondition{state: replicastate.Quarantined, reason: reason}, ErrQuarantined)
 	l.noteKept(q)
 	l.examine(examining, reason)
 
@@ -72,7 +73,7 @@ func (w *worker) waitInQuarantine(reason string) bool {
 	w.p.renewAttempts()
 	w.p.startOver()
 	l.start.acceptWaiters() // first, so that nobody gets ErrQuarantined from a lane that shows another state
-	l.enter(detached{}, laneStatus{state: StateOpening})
+	l.enter(detached{}, laneCondition{state: replicastate.Opening})
 	return true
 }
 
@@ -89,7 +90,7 @@ func (l *lane) showRebuilding() {
 	l.mu.Lock()
 	if q := l.quarantine(); q != nil {
 		q.stopExamining()
-		l.setPhase(q, laneStatus{state: StateRebuilding, reason: l.shown.reason})
+		l.setPhase(q, laneCondition{state: replicastate.Rebuilding, reason: l.condition.reason})
 	}
 	l.mu.Unlock()
 	l.a.bump()

@@ -14,6 +14,7 @@ import (
 	"lockstep/internal/replica/apply/topics"
 	"lockstep/internal/replica/rebuild"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 )
@@ -295,8 +296,8 @@ func TestBatchStatus(t *testing.T) {
 func TestNoPledgeWhileTrying(t *testing.T) {
 	a := wire(Config{Logger: hclog.NewNullLogger()})
 	l := &lane{tp: tpA}
-	a.lanes[tpA] = l
-	l.shown.state, l.refusal.current, l.requests.cancelAttempt = StateRefused, &Refusal{Offset: 5}, func(error) {}
+	a.putLane(l)
+	l.condition.state, l.refusal.current, l.requests.cancelAttempt = replicastate.Refused, &Refusal{Offset: 5}, func(error) {}
 	five := Batch{tpA, 5, 0}
 	if a.BatchStatus(five, 3) != BatchUnknown || l.refusal.votes.Pause() {
 		t.Error("it pledged in the middle of a try")
@@ -319,8 +320,8 @@ func TestBatchStatusDependsOnTheEntry(t *testing.T) {
 	a := wire(Config{Logger: hclog.NewNullLogger()})
 	l := &lane{tp: tpA}
 	l.progress.acked = 5
-	a.lanes[tpA] = l
-	l.shown.state, l.refusal.current = StateRefused, &Refusal{TP: tpA, Offset: 5, Index: 30}
+	a.putLane(l)
+	l.condition.state, l.refusal.current = replicastate.Refused, &Refusal{TP: tpA, Offset: 5, Index: 30}
 	old, present, unnamed := Batch{tpA, 5, 20}, Batch{tpA, 5, 30}, Batch{tpA, 5, 0}
 	if got := a.BatchStatus(old, 0); got != BatchUnknown {
 		t.Errorf("another batch is refused at that offset: %s", got)
@@ -333,7 +334,7 @@ func TestBatchStatusDependsOnTheEntry(t *testing.T) {
 			t.Errorf("%+v: %s", b, got)
 		}
 	}
-	l.history.truncations, l.refusal.current, l.shown.state, l.progress.acked = backlog.Truncations{{Index: 25, Offset: 5}}, nil, StateReady, 6
+	l.history.truncations, l.refusal.current, l.condition.state, l.progress.acked = backlog.Truncations{{Index: 25, Offset: 5}}, nil, replicastate.Ready, 6
 	for b, want := range map[Batch]string{old: BatchUnknown, present: BatchPresent, unnamed: BatchPresent, {tpA, 4, 20}: BatchPresent} {
 		if got := a.BatchStatus(b, 0); got != want {
 			t.Errorf("after the cut %+v: %s, want %s", b, got, want)
@@ -345,8 +346,8 @@ func TestBatchStatusDependsOnTheEntry(t *testing.T) {
 func TestPledgesHaveOwners(t *testing.T) {
 	a := wire(Config{Logger: hclog.NewNullLogger()})
 	l := &lane{tp: tpA}
-	l.shown.state, l.refusal.current = StateRefused, &Refusal{TP: tpA, Offset: 5}
-	a.lanes[tpA] = l
+	l.condition.state, l.refusal.current = replicastate.Refused, &Refusal{TP: tpA, Offset: 5}
+	a.putLane(l)
 	for _, id := range []int32{1, 2} {
 		a.BatchStatus(l.refusal.current.Batch(), id)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"lockstep/internal/replica/apply/topics"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/replica/replicastate"
 )
 
 const (
@@ -53,7 +54,9 @@ func (w *worker) recoverFrom(err error) bool {
 	return true
 }
 
-func (l *lane) close() { l.stopServing(detached{}, laneStatus{state: StateClosed}, ErrClosed) }
+func (l *lane) close() {
+	l.stopServing(detached{}, laneCondition{state: replicastate.Closed}, ErrClosed)
+}
 
 // backOff shows why the partition is offline, and pauses.
 func (w *worker) backOff(err error) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lockstep/fsm/partlog"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/testkit/wiretest"
 )
 
@@ -235,7 +236,7 @@ func TestCopyIsInterrupted(t *testing.T) {
 		}
 		w.await("it says that it copies", func() bool {
 			tr := w.applier.Status(1).Offline
-			return len(tr) == 1 && tr[0].State == string(StateCopying)
+			return len(tr) == 1 && tr[0].State == replicastate.Copying
 		})
 	}
 	for name, interrupt := range map[string]func(w *world, p *peerBroker){
@@ -287,7 +288,7 @@ func TestCopyWithoutPeers(t *testing.T) {
 	w.start()
 	w.await("it says so", func() bool {
 		tr := w.applier.Status(1).Offline
-		return len(tr) == 1 && tr[0].State == string(StateCopying) && strings.Contains(tr[0].Reason, "nobody to copy it from") ||
+		return len(tr) == 1 && tr[0].State == replicastate.Copying && strings.Contains(tr[0].Reason, "nobody to copy it from") ||
 			len(tr) == 1 && strings.Contains(tr[0].Reason, "no peer's broker to copy it from")
 	})
 	if w.applier.Ready(tpA, 0) || w.applier.Status(1).DurableIndex != 0 {

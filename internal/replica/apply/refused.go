@@ -101,18 +101,10 @@ func (l *lane) logRefusal(offset int64, ref *appendError, certain bool) {
 		args...)
 }
 
-// RefusedBatches is what the controller needs to resolve a batch that a broker refuses. Any goroutine may call its methods after Open.
-type RefusedBatches struct{ a *Applier }
-
-// RefusedBatches returns that part of the applier.
-func (a *Applier) RefusedBatches() RefusedBatches { return RefusedBatches{a} }
-
 // Refusals lists every batch that the local broker refuses, or refused before a restart and has not accepted since.
-func (rb RefusedBatches) Refusals() []Refusal {
-	rb.a.mu.RLock()
-	defer rb.a.mu.RUnlock()
+func (a *Applier) Refusals() []Refusal {
 	var out []Refusal
-	for _, l := range rb.a.lanes {
+	for _, l := range a.exceptions() {
 		s := l.view()
 		r := s.refusal.current
 		if r == nil {
@@ -127,8 +119,8 @@ func (rb RefusedBatches) Refusals() []Refusal {
 
 // QuarantineRefused quarantines a partition if its broker still refuses the batch, which other
 // brokers accepted. It reports whether it did.
-func (rb RefusedBatches) QuarantineRefused(b Batch, reason string) bool {
-	l := rb.a.lane(b.TP)
+func (a *Applier) QuarantineRefused(b Batch, reason string) bool {
+	l := a.lane(b.TP)
 	if l == nil {
 		return false
 	}

@@ -11,6 +11,7 @@ import (
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/apply/backlog"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/sys/watch"
 )
 
@@ -301,18 +302,18 @@ func TestRefusedCopy(t *testing.T) {
 func TestServes(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		state State
+		state replicastate.State
 		fault string
 		r     *Refusal
 		want  bool
 	}{
-		"ready":       {StateReady, "", nil, true},
-		"attaching":   {StateConnecting, "", nil, false},
-		"copying":     {StateCopying, "", nil, false},
-		"to be ended": {StateReady, "why", nil, false},
-		"refused":     {StateReady, "", &Refusal{}, false},
+		"ready":       {replicastate.Ready, "", nil, true},
+		"attaching":   {replicastate.Connecting, "", nil, false},
+		"copying":     {replicastate.Copying, "", nil, false},
+		"to be ended": {replicastate.Ready, "why", nil, false},
+		"refused":     {replicastate.Ready, "", &Refusal{}, false},
 	} {
-		l := &lane{laneState: laneState{shown: laneStatus{state: c.state}, requests: laneRequests{quarantine: c.fault}, refusal: laneRefusal{current: c.r}}}
+		l := &lane{laneState: laneState{condition: laneCondition{state: c.state}, requests: laneRequests{quarantine: c.fault}, refusal: laneRefusal{current: c.r}}}
 		l.progress.acked = 5
 		if l.serves() != c.want || l.ready(5) != c.want || l.ready(6) {
 			t.Errorf("%s: serves %t, ready %t", name, l.serves(), l.ready(5))
@@ -330,7 +331,7 @@ func TestRefusalOfATruncatedBatch(t *testing.T) {
 	w.settled()
 	w.stop() // its lane is now this test's
 	l := w.applier.feeders[1].lanes[tpA]
-	l.shown.state = StateReady
+	l.condition.state = replicastate.Ready
 	first := backlog.Item{Index: 9, Item: partlog.Item{Header: partlog.Header{Base: 3, Count: 1}, Batch: makeBatch(1, 10, 1)}}
 	p := &pipe{l: l.lane, pending: []backlog.Item{first}}
 	if _, why := l.truncate(backlog.Truncation{Index: 12, Offset: 3}); why.Offset != 3 {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"lockstep/internal/replica/replicastate"
 )
 
 // The reason stays while the next attempt waits for its turn, which takes minutes during the refill of a large broker.
@@ -22,7 +24,7 @@ func TestOnlyAFailureOfThisBrokerCounts(t *testing.T) {
 		errVotedToTruncate: false,
 		errConnectionLost:  true,
 	} {
-		l.shown.state = StateConnecting
+		l.condition.state = replicastate.Connecting
 		l.showOffline(err.Error(), isRepairStep(err))
 		_, p := l.status()
 		if p.Fails(brokerUp) != fails || p.Fails(time.Now().Add(time.Second)) {

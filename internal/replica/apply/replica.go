@@ -7,6 +7,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/kafkaconfig"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/sys/watch"
 )
 
@@ -56,7 +57,7 @@ func (r repairLane) ServedEnd() (end int64, serves bool) {
 
 func (r repairLane) View() (v repair.View, acked int64, serves bool) {
 	s := r.l.view()
-	v = repair.View{Since: s.shown.since, Truncations: len(s.history.truncations)}
+	v = repair.View{Since: s.condition.since, Truncations: len(s.history.truncations)}
 	return v, s.progress.acked, s.serves() && s.progress.acked >= s.progress.required
 }
 
@@ -82,9 +83,9 @@ func (r repairLane) ReadUpTo(m repair.Moment) bool {
 
 func (r repairLane) WhyNotServing() string {
 	s := r.l.view()
-	switch s.shown.state {
-	case StateQuarantined, StateRebuilding, StateRefused, StateCopying, StateClosed:
-		return fmt.Sprintf("%s %s", s.shown.state, s.shown.reason)
+	switch s.condition.state {
+	case replicastate.Quarantined, replicastate.Rebuilding, replicastate.Refused, replicastate.Copying, replicastate.Closed:
+		return fmt.Sprintf("%s %s", s.condition.state, s.condition.reason)
 	}
 	return s.requests.quarantine
 }
@@ -102,12 +103,12 @@ func (r repairLane) EndQuarantine()              { r.l.endQuarantine() }
 
 func (r repairLane) Standing() repair.Standing {
 	s := r.l.view()
-	state := s.shown.state
-	standing := repair.Standing{Serves: s.serves(), Copying: state == StateCopying, Refused: state == StateRefused,
-		Quarantined: state.quarantined(), Rebuilding: state == StateRebuilding, Closed: state == StateClosed,
+	state := s.condition.state
+	standing := repair.Standing{Serves: s.serves(), Copying: state == replicastate.Copying, Refused: state == replicastate.Refused,
+		Quarantined: state.IsQuarantined(), Rebuilding: state == replicastate.Rebuilding, Closed: state == replicastate.Closed,
 		Fault: s.requests.quarantine, Acknowledged: s.progress.everVisible(), LogStart: r.l.start.get().want}
 	if standing.Quarantined {
-		standing.Fault = s.shown.reason
+		standing.Fault = s.condition.reason
 	}
 	return standing
 }

@@ -2,6 +2,7 @@ package apply
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"lockstep/fsm"
@@ -36,10 +37,8 @@ func (r Replicas) OfTopic(topic uint64) (out []repair.Replica) {
 
 // Partitions returns all replicas.
 func (r Replicas) Partitions() []repair.ScrubTarget {
-	r.a.mu.RLock()
-	defer r.a.mu.RUnlock()
-	out := make([]repair.ScrubTarget, 0, len(r.a.lanes))
-	for _, l := range r.a.lanes {
+	var out []repair.ScrubTarget
+	for _, l := range r.a.allLanes() {
 		out = append(out, repairLane{l})
 	}
 	return out
@@ -49,14 +48,7 @@ func (r Replicas) Partitions() []repair.ScrubTarget {
 func (a *Applier) lanesOf(topic uint64) []*lane {
 	a.mu.RLock()
 	defer a.mu.RUnlock()
-	var out []*lane
-	for tp, l := range a.lanes {
-		if tp.Topic == topic {
-			out = append(out, l)
-		}
-	}
-	slices.SortFunc(out, func(a, b *lane) int { return cmp.Compare(a.tp.Partition, b.tp.Partition) })
-	return out
+	return slices.SortedFunc(maps.Values(a.lanes[topic]), func(a, b *lane) int { return a.tp.Compare(b.tp) })
 }
 
 // Idle reports whether a topic's replicas are served, and no batch is on its way to them.
@@ -108,26 +100,24 @@ type Damage struct {
 
 // Damaged lists the topics with quarantined partitions or an unfinished rebuild.
 func (r Replicas) Damaged() []Damage {
-	a := r.a
-	a.mu.RLock()
 	by := make(map[uint64]*Damage)
-	for tp, l := range a.lanes {
-		begun := a.notes.Quarantines.Rebuilding(tp.Topic)
-		_, offline := l.status()
-		quarantined := offline != nil && State(offline.State).quarantined()
-		if !quarantined && !begun {
-			continue
-		}
-		d := by[tp.Topic]
-		if d == nil {
-			d = &Damage{Topic: tp.Topic, Name: l.name, Begun: begun}
-			by[tp.Topic] = d
-		}
-		if quarantined {
-			d.Partitions = append(d.Partitions, *offline)
+	for _, topic := range r.a.notes.Quarantines.Rebuilds() {
+		if lanes := r.a.lanesOf(topic); len(lanes) > 0 {
+			by[topic] = &Damage{Topic: topic, Name: lanes[0].name, Begun: true}
 		}
 	}
-	a.mu.RUnlock()
+	for _, l := range r.a.exceptions() {
+		_, offline := l.status()
+		if offline == nil || !offline.State.IsQuarantined() {
+			continue
+		}
+		topic := l.tp.Topic
+		if by[topic] == nil {
+			by[topic] = &Damage{Topic: topic, Name: l.name, Begun: r.a.notes.Quarantines.Rebuilding(topic)}
+		}
+		by[topic].Partitions = append(by[topic].Partitions, *offline)
+	}
+
 	out := make([]Damage, 0, len(by))
 	for _, d := range by {
 		d.Conflict = repair.WhyManual(r.Conflicts(), d.Topic)

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/replica/replicastate"
 )
 
 // Salvage describes the intact part of the local replica when no other node has a complete one.
@@ -19,7 +20,7 @@ const LastReplicaHint = "; no other node has a complete replica: " +
 
 // addSalvage adds the Salvage, if any, to the status of a quarantined or copying partition.
 func (l *lane) addSalvage(s *laneState, p *PartitionStatus) {
-	if s.shown.state != StateQuarantined && s.shown.state != StateCopying {
+	if s.condition.state != replicastate.Quarantined && s.condition.state != replicastate.Copying {
 		return
 	}
 	if left := l.a.fetcher.Salvage(l.tp); left != nil {

@@ -8,6 +8,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/replica/apply/loading"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/sys/watch"
 )
 
@@ -124,9 +125,9 @@ func (a *Applier) copyNeed(tp fsm.TP) loading.Need {
 	s := l.view()
 	unwritten := max(s.progress.target, s.progress.required, s.progress.prevBatch.End()) == 0 && s.cursor.source == fromFeeder
 	switch {
-	case s.shown.state.quarantined(): // the quarantine of an empty replica ends within seconds
+	case s.condition.state.IsQuarantined(): // the quarantine of an empty replica ends within seconds
 		return loading.Unknown
-	case unwritten, l.txnUnsupported(s), s.shown.state == StateClosed:
+	case unwritten, l.txnUnsupported(s), s.condition.state == replicastate.Closed:
 		return loading.Nothing
 	}
 

@@ -6,6 +6,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/replica/apply/backlog"
+	"lockstep/internal/replica/replicastate"
 )
 
 // A lane may start at a leader's snapshot before the feeder loads it. Then a waiter for a batch
@@ -65,15 +66,15 @@ func TestReadyAfterATruncation(t *testing.T) {
 	part := &fsm.Partition{NextOffset: 4}
 	for name, learn := range map[string]func(laneInput){
 		"out of service": func(l laneInput) {
-			l.shown.state = StateQuarantined
+			l.condition.state = replicastate.Quarantined
 			if waiters, _ := l.truncate(backlog.Truncation{Index: 12, Offset: 4}); len(waiters) > 0 {
 				t.Errorf("%d wait", len(waiters))
 			}
-			l.shown.state = StateReady
+			l.condition.state = replicastate.Ready
 		},
 		"from a snapshot": func(l laneInput) { l.installState(part) },
 	} {
-		l := laneInput{&lane{laneState: laneState{shown: laneStatus{state: StateReady}}}}
+		l := laneInput{&lane{laneState: laneState{condition: laneCondition{state: replicastate.Ready}}}}
 		l.progress.acked, l.progress.required, l.progress.maxAcked, l.progress.maxQueued = 4, 9, 9, 9
 		if l.ready(0) {
 			t.Errorf("%s: ready without what it once had", name)

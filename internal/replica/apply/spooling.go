@@ -56,9 +56,9 @@ func (f *feeder) spoolStatus() *SpoolStatus {
 		return s
 	}
 
-	for tp, l := range f.lanes {
-		if state := l.view(); !state.shown.state.inactive() && l.belowCheckpoint(state) {
-			s.Full = append(s.Full, tp)
+	for _, l := range f.exceptions.all() {
+		if state := l.view(); !state.inactive() && l.belowCheckpoint(state) {
+			s.Full = append(s.Full, l.tp)
 		}
 	}
 	slices.SortFunc(s.Full, fsm.TP.Compare)

@@ -6,6 +6,7 @@ import (
 
 	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/sys/advice"
 )
 
@@ -100,7 +101,7 @@ func (conn *connection) awaitTransactionSupport(ctx context.Context) error {
 			p.lacksTransactions = true
 			l.a.log.Error("this node does not serve a partition with transactions", "topic", l.name, "partition", l.tp.Partition, "reason", why)
 		}
-		l.enter(filling{}, laneStatus{state: StateConnecting, reason: why})
+		l.enter(filling{}, laneCondition{state: replicastate.Connecting, reason: why})
 		if err := conn.wait(ctx, examined); err != nil {
 			return err
 		}

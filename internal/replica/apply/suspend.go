@@ -14,8 +14,9 @@ import (
 
 // suspension is the part of a feeder that follows Log.Suspended.
 type suspension struct {
-	unloaded  bool        // the lanes are gone, and the checkpoint is not loaded again yet; only the feeder changes it, under its mu
-	requested atomic.Bool // begin at the checkpoint, although the Raft group is not suspended
+	unloaded   bool        // the lanes are gone, and the checkpoint is not loaded again yet; only the feeder changes it, under its mu
+	generation uint64      // see Applier.Unsettled; guarded by the feeder's mu
+	requested  atomic.Bool // begin at the checkpoint, although the Raft group is not suspended
 
 	// Only the feeder's goroutine uses these.
 	reader          topics.LogReader // owns the topic deletions since the last suspension
@@ -45,6 +46,7 @@ func (f *feeder) suspend(ctx context.Context) {
 	f.mu.Lock()
 	clear(f.checkpoints.deleting)
 	f.suspension.unloaded = true
+	f.suspension.generation++
 	for tp, l := range f.lanes {
 		if l.owed(time.Time{}).pending() {
 			f.promises.orphaned.Store(f.cursor)

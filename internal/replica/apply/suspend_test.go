@@ -6,6 +6,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
+	"lockstep/internal/replica/replicastate"
 )
 
 func (w *world) suspend(group uint32) {
@@ -36,8 +37,8 @@ func TestSuspendedGroupIsNeitherWrittenNorServed(t *testing.T) {
 	w.send(tpA, 1)
 	w.send(tpB, 1)
 	_, serves := w.applier.Served(tpA)
-	_, allMissing := w.applier.Missing(1, 1)
-	if w.applier.Ready(tpA, 0) || serves || !allMissing || w.applier.Status(1).DurableIndex != 0 {
+	others, _ := new(w.applier.Status(1)).States(1)
+	if w.applier.Ready(tpA, 0) || serves || others != replicastate.Unknown || w.applier.Status(1).DurableIndex != 0 {
 		t.Error("the replicas of a suspended group still count")
 	}
 

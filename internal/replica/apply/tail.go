@@ -101,7 +101,7 @@ func (f *following) announce() {
 
 // WatchTails signals wake, whose capacity must be 1, whenever the result of ReadTail may have changed for one of the partitions. It
 // returns false if this node lacks one of them, or if one is listed twice. In any case the caller must call stop.
-func (p Promises) WatchTails(partitions []fsm.TP, wake chan<- struct{}) (stop func(), ok bool) {
+func (a *Applier) WatchTails(partitions []fsm.TP, wake chan<- struct{}) (stop func(), ok bool) {
 	lanes := make([]*lane, 0, len(partitions))
 	stop = func() {
 		until := time.Now().Add(tailWantedFor)
@@ -111,7 +111,7 @@ func (p Promises) WatchTails(partitions []fsm.TP, wake chan<- struct{}) (stop fu
 	}
 
 	for _, tp := range partitions {
-		l := p.a.lane(tp)
+		l := a.lane(tp)
 		if l == nil || !l.readers.add(wake) {
 			return stop, false
 		}
@@ -122,8 +122,8 @@ func (p Promises) WatchTails(partitions []fsm.TP, wake chan<- struct{}) (stop fu
 
 // ReadTail appends all batches from an offset to the end of the log, which it also returns. The batches must not be modified. It
 // returns false if only the broker can serve that offset.
-func (p Promises) ReadTail(into []kafkawire.Batch, tp fsm.TP, offset int64) (batches []kafkawire.Batch, end int64, ok bool) {
-	l := p.a.lane(tp)
+func (a *Applier) ReadTail(into []kafkawire.Batch, tp fsm.TP, offset int64) (batches []kafkawire.Batch, end int64, ok bool) {
+	l := a.lane(tp)
 	if l == nil || !l.f.promises.allowed.Load() {
 		return into, 0, false
 	}

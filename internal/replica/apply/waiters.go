@@ -3,6 +3,7 @@ package apply
 import (
 	"lockstep/fsm"
 	"lockstep/internal/replica/apply/backlog"
+	"lockstep/internal/replica/replicastate"
 )
 
 // waiter waits until the broker has a partition's log up to an offset.
@@ -65,9 +66,9 @@ func (l *lane) addWaiter(w waiter) (waits bool, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
-	case l.shown.state == StateClosed:
+	case l.condition.state == replicastate.Closed:
 		return false, ErrClosed
-	case l.shown.state.quarantined():
+	case l.condition.state.IsQuarantined():
 		return false, ErrQuarantined
 	}
 	if err := l.history.lost(&w); err != nil {

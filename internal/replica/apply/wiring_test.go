@@ -24,9 +24,6 @@ type fetcher = Fetcher
 // wired is an applier with the components that a node connects to it. A test that sets up no copying or scrubbing has no peers.
 type wired struct {
 	*Applier
-	Promises
-	RefusedBatches
-	LogStarts
 	Replicas
 	*rebuild.Rebuilder
 
@@ -47,7 +44,7 @@ func wire(cfg Config) *wired {
 	cfg.Notes = new(notes.Tables)
 	a := New(cfg)
 	setDefault(&a.cfg.CopySession, func(ctx context.Context, _ int) (Session, error) { return a.cfg.Broker.Session(ctx) })
-	w := &wired{Applier: a, Promises: a.Promises(), RefusedBatches: a.RefusedBatches(), LogStarts: a.LogStarts(), Replicas: a.Replicas()}
+	w := &wired{Applier: a, Replicas: a.Replicas()}
 	local := &rebuild.Local{Notes: cfg.Notes, Replicas: a.Replicas(), Changes: a.Changes(), Log: a.log}
 	w.Rebuilder = &rebuild.Rebuilder{Local: local, Context: a.ctx, Fetcher: repair.NewFetcher(a.ctx, repair.CopyConfig{Peers: nobody{}, Broker: readable(cfg.Broker)}, a.log)}
 	a.fetcher = noPeers{}

@@ -92,7 +92,7 @@ func (w *worker) end(err error) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.requests.cancelAttempt = nil
-	l.setPhase(detached{}, l.shown)
+	l.setPhase(detached{}, l.condition)
 	if errors.Is(err, errConnectionLost) {
 		l.f.checkpoints.invalidations.Add(1)
 	}

@@ -15,6 +15,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/replica/apply/backlog"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/testkit/testdir"
 	"lockstep/internal/testkit/weakbroker"
 	"lockstep/kafkawire"
@@ -324,7 +325,7 @@ func (w *world) quarantined(tp fsm.TP) string {
 	w.await(tp.String()+" is quarantined", func() bool {
 		w.applier.NoteLeaderApplied(w.groups[tp], w.logs[w.groups[tp]].applied.Get()) // some findings wait for it
 		for _, p := range w.applier.Status(w.groups[tp]).Offline {
-			if p.TopicID == tp.Topic && p.Partition == tp.Partition && p.State == string(StateQuarantined) {
+			if p.TopicID == tp.Topic && p.Partition == tp.Partition && p.State == replicastate.Quarantined {
 				reason = p.Reason
 				return true
 			}

@@ -23,7 +23,7 @@ type Broker interface {
 	ranger
 }
 
-// Applier is the applier. apply.Applier and apply.LogStarts describe the methods.
+// Applier is the applier. apply.Applier describes the methods.
 type Applier interface {
 	Served(tp fsm.TP) (end int64, serves bool)
 	StartsAhead() map[fsm.TP]int64

@@ -2,6 +2,7 @@ package clustertest
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync"
 
@@ -43,12 +44,13 @@ type FakeApplier struct {
 
 // FakeReplica is what a FakeApplier's broker has of a topic.
 type FakeReplica struct {
-	Dispensable []int32
-	OnlyHere    repair.Offsets
-	Asked       int  // calls of Verified
-	GivenUp     bool // it has records in every lost range
-	Gone        bool // ReleaseEmpty repairs the damage
-	Silent      bool // Verified does not return, as with a broker that is down
+	Dispensable  []int32
+	OnlyHere     repair.Offsets
+	Asked        int  // calls of Verified
+	AskedIfReady int  // calls of Ready
+	GivenUp      bool // it has records in every lost range
+	Gone         bool // ReleaseEmpty repairs the damage
+	Silent       bool // Verified does not return, as with a broker that is down
 
 	Backlogs func(group uint32) map[fsm.TP]apply.Backlog
 	OnVerify func(context.Context, repair.VerifyRequest) repair.VerifyResponse
@@ -80,6 +82,7 @@ func (a *FakeApplier) Edit(f func()) {
 func (a *FakeApplier) Ready(tp fsm.TP, required int64) bool {
 	a.Mu.Lock()
 	defer a.Mu.Unlock()
+	a.Replica.AskedIfReady++
 	end, short := a.Ends[tp]
 	return !a.Unready[tp] && (!short || required <= end)
 }
@@ -147,19 +150,23 @@ func (a *FakeApplier) Status(group uint32) apply.GroupStatus {
 	if at, ok := a.Stuck[group]; ok {
 		s.BrokerApplied = at
 	}
+
+	// Every partition in Trouble has records.
+	s.HasLanes, s.ReadIndex, s.Lacks = true, s.BrokerApplied, make(map[fsm.TP]uint64)
+	for i := range s.Offline {
+		s.Lacks[s.Offline[i].TP()] = 0
+	}
 	if a.Replica.Backlogs != nil {
 		s.Backlogs = a.Replica.Backlogs(group)
 	}
 	return s
 }
 
-// Missing takes every partition in Trouble for one with records.
-func (a *FakeApplier) Missing(group uint32, due uint64) (partitions []fsm.TP, all bool) {
-	s := a.Status(group)
-	for _, p := range s.Offline {
-		partitions = append(partitions, fsm.TP{Topic: p.TopicID, Partition: p.Partition})
-	}
-	return partitions, s.BrokerApplied < due
+// Unsettled does not tell the groups apart.
+func (a *FakeApplier) Unsettled(uint32) (partitions []fsm.TP, generation uint64) {
+	a.Mu.Lock()
+	defer a.Mu.Unlock()
+	return slices.AppendSeq(slices.Collect(maps.Keys(a.Unready)), maps.Keys(a.Ends)), 0
 }
 
 func (a *FakeApplier) Changes() *watch.Index { return &a.changes }

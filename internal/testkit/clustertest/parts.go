@@ -11,6 +11,8 @@ import (
 
 	"lockstep/internal/adopt"
 	"lockstep/internal/adopt/standalone"
+	"lockstep/internal/cluster/announce"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/cluster/controller"
 	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/cluster/statesize"
@@ -32,9 +34,9 @@ type Config struct {
 	Groups    uint32
 	Logger    hclog.Logger
 
-	Broker        func() monitor.BrokerReport
+	Broker        func() announce.BrokerReport
 	BrokerChanged func() <-chan struct{}
-	Recovery      func() monitor.RecoveryReport
+	Recovery      func() announce.RecoveryReport
 	Lease         time.Duration
 	Machine       Machine
 	UnknownLevels int // how many of the newest feature levels the node pretends not to know
@@ -61,7 +63,7 @@ type Access struct {
 type Machine struct {
 	Clock    func() time.Time
 	DiskPace func() diskguard.Pace
-	Reports  func(*monitor.Announcement) // as in monitor.Config
+	Reports  func(*announce.Announcement) // as in monitor.Config
 }
 
 const maxBatchBytes = 1 << 20
@@ -105,8 +107,9 @@ func New(cfg Config, n *raftnode.Node, fake *FakeApplier) *Parts {
 	}
 	return parts.Connect(parts.Config{
 		Transactions: cfg.Transactions, SharePartitions: cfg.Offsets.SharePartitions, StateLimits: cfg.StateLimits,
-		Monitor: monitor.Config{Self: cfg.Self, ClusterID: cfg.ClusterID, Version: cfg.Version, Broker: cfg.Broker, Recovery: cfg.Recovery,
-			BrokerChanged: cfg.BrokerChanged, Lease: cfg.Lease, UnreachableAfter: cfg.UnreachableAfter, Logger: cfg.Logger,
+		Views: clientview.Config{ClusterID: cfg.ClusterID, Lease: cfg.Lease, UnreachableAfter: cfg.UnreachableAfter},
+		Monitor: monitor.Config{Self: cfg.Self, Version: cfg.Version, Broker: cfg.Broker, Recovery: cfg.Recovery,
+			BrokerChanged: cfg.BrokerChanged, Logger: cfg.Logger,
 			Clock: cfg.Machine.Clock, DiskPace: cfg.Machine.DiskPace, Reports: cfg.Machine.Reports, UnknownLevels: cfg.UnknownLevels,
 			OffsetsRetention: func() time.Duration { return cfg.Offsets.Retention }},
 		Requests: requests.Config{Self: cfg.Self, Groups: cfg.Groups, MaxBatchBytes: maxBatchBytes,

@@ -18,7 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/groups/coordinator"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
@@ -58,7 +59,7 @@ type Member struct {
 	Node    *raftnode.Node
 	Cluster *Parts
 	Applier *FakeApplier
-	Broker  *watch.Value[monitor.BrokerReport]
+	Broker  *watch.Value[announce.BrokerReport]
 }
 
 // Rig is three nodes in one process: real Raft in simulated time, and brokers that the test plays.
@@ -106,7 +107,7 @@ func (r *Rig) run() *Rig {
 	r.T.Helper()
 	r.Start(1, 2, 3)
 	for _, m := range r.Members {
-		r.Sees(m, "three nodes and a catalog", func(s *monitor.Published) bool {
+		r.Sees(m, "three nodes and a catalog", func(s *clientview.Published) bool {
 			return s.View.CatalogReady && len(s.View.Nodes) == 3 && slices.Equal(s.Leaders, []int32{1, 2, 3})
 		})
 	}
@@ -157,11 +158,11 @@ func (r *Rig) NewNode(id int32) *raftnode.Node {
 
 // Join connects the parts of a node that is not open. The caller opens both.
 func (r *Rig) Join(id int32, n *raftnode.Node) *Member {
-	m := &Member{ID: id, Node: n, Broker: new(watch.Value[monitor.BrokerReport]),
+	m := &Member{ID: id, Node: n, Broker: new(watch.Value[announce.BrokerReport]),
 		Applier: NewApplier(n)}
-	m.Broker.Set(monitor.BrokerReport{Up: true, Since: time.Now()})
+	m.Broker.Set(announce.BrokerReport{Up: true, Since: time.Now()})
 	if id == r.Witness {
-		m.Broker.Set(monitor.BrokerReport{Witness: true})
+		m.Broker.Set(announce.BrokerReport{Witness: true})
 	}
 	cfg := Config{Self: id, ClusterID: "test", Version: "test", Groups: Groups,
 		Lease:  time.Minute, // so that a loaded machine does not count as suspended
@@ -229,7 +230,7 @@ func (r *Rig) Create(m *Member, name string, partitions int32) *proxy.Topic {
 	if err := m.Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: name, Partitions: partitions}); err != nil {
 		r.T.Fatalf("create %s at node %d: %v", name, m.ID, err)
 	}
-	r.Sees(m, "the leaders of "+name, func(s *monitor.Published) bool {
+	r.Sees(m, "the leaders of "+name, func(s *clientview.Published) bool {
 		t := s.View.Topics.Named(name)
 		return t != nil && !slices.ContainsFunc(t.Partitions, func(p proxy.Partition) bool { return p.Leader < 0 })
 	})

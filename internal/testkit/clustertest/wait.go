@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/sys/watch"
 )
@@ -45,7 +45,7 @@ func (r *Rig) Until(what string, ok func() bool) {
 }
 
 // Sees waits until ok accepts the view that a node shows clients.
-func (r *Rig) Sees(m *Member, what string, ok func(*monitor.Published) bool) {
+func (r *Rig) Sees(m *Member, what string, ok func(*clientview.Published) bool) {
 	r.T.Helper()
 	ctx := r.Ctx()
 	for {
@@ -62,7 +62,7 @@ func (r *Rig) Sees(m *Member, what string, ok func(*monitor.Published) bool) {
 }
 
 // Leads returns a partition's leader in a view, 0 if the view does not have the partition.
-func Leads(s *monitor.Published, topic string, p int) int32 {
+func Leads(s *clientview.Published, topic string, p int) int32 {
 	t := s.View.Topics.Named(topic)
 	if t == nil || p >= len(t.Partitions) {
 		return 0

@@ -6,7 +6,8 @@ import (
 	"testing"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
+	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/raft/raftnode"
 )
 
@@ -26,7 +27,7 @@ func (r *Rig) RunWitnessed() *Rig {
 		r.Holds(m, fsm.CatalogGroup, "three nodes and a witness among them", func(g *fsm.Group) bool {
 			return len(g.Catalog.Nodes) == 3 && g.Catalog.Witness() == r.Witness
 		})
-		r.Sees(m, "leaders with a broker", func(s *monitor.Published) bool {
+		r.Sees(m, "leaders with a broker", func(s *clientview.Published) bool {
 			return s.View.CatalogReady && !slices.ContainsFunc(s.Leaders, func(id int32) bool { return id <= 0 || id == r.Witness })
 		})
 	}
@@ -65,7 +66,7 @@ func (r *Rig) LetWitnessLead() {
 		for _, id := range others {
 			_ = r.Members[id].Node.Catalog().Transfer(r.Ctx(), r.Witness, "a test") // only the leader can
 		}
-		leader, _ := monitor.AnnouncedLeader(fsm.CatalogGroup, r.Members[others[0]].Cluster.Announcements())
+		leader, _ := announce.AnnouncedLeader(fsm.CatalogGroup, r.Members[others[0]].Cluster.Announcements())
 		return leader == r.Witness
 	})
 }

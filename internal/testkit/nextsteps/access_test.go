@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/sys/finding"
 )
@@ -33,7 +33,7 @@ var ofAccess = []scenario{
 func setAuthorizers(with ...int32) func(*site) {
 	return func(s *site) {
 		for id := range s.Members {
-			s.setBroker(id, monitor.BrokerReport{Up: true, Authorizer: new(slices.Contains(with, id))})
+			s.setBroker(id, announce.BrokerReport{Up: true, Authorizer: new(slices.Contains(with, id))})
 		}
 	}
 }
@@ -42,7 +42,7 @@ func setSuperUsers(with ...int32) func(*site) {
 	return func(s *site) {
 		for id := range s.Members {
 			settings := map[string]bool{"super.users": slices.Contains(with, id)}
-			s.setBroker(id, monitor.BrokerReport{Up: true, Authorizer: new(true), AuthorizerSettings: settings})
+			s.setBroker(id, announce.BrokerReport{Up: true, Authorizer: new(true), AuthorizerSettings: settings})
 		}
 	}
 }

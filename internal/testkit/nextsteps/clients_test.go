@@ -7,7 +7,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/testkit/clustertest"
@@ -73,7 +73,7 @@ func allowTransactions(s *site) {
 		m.parts = func(c *clustertest.Config) {
 			c.Transactions.StuckAfter, c.Transactions.EndWait = time.Second, clustertest.Wait
 			report := c.Broker
-			c.Broker = func() monitor.BrokerReport {
+			c.Broker = func() announce.BrokerReport {
 				b := report()
 				b.Profile = &broker.Profile{Transactions: broker.TransactionSupport{Examined: true, Able: true}}
 				return b

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/diskspace"
-	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/raft/raftnode/diskguard"
 	"lockstep/internal/sys/finding"
@@ -33,9 +33,9 @@ var ofDisks = []scenario{
 
 	{kind: finding.DiskFull, name: "and a copy waits", only: besideWitness, symptoms: []finding.Kind{finding.ProducersRefused, finding.CopiesWait},
 		fault: func(s *site) {
-			s.report(func(a *monitor.Announcement) {
+			s.report(func(a *announce.Announcement) {
 				a.Disk = &diskspace.Report{Low: true, CopiesWait: true}
-				a.Recovery = &monitor.RecoveryReport{Copy: new(monitor.CopyReport)}
+				a.Recovery = &announce.RecoveryReport{Copy: new(announce.CopyReport)}
 			})
 		}, steps: []step{
 			by(addSpace, endReport),
@@ -53,10 +53,10 @@ var ofDisks = []scenario{
 			m.raft = func(c *raftnode.Config) { c.Retention.LogMaxAge, c.Appends.Entries = 12*time.Second, 2 }
 		}
 	}, fault: func(s *site) {
-		s.setBroker(2, monitor.BrokerReport{Fault: finding.BrokerDown})
+		s.setBroker(2, announce.BrokerReport{Fault: finding.BrokerDown})
 		s.write("old")
 	}, steps: []step{
-		by("start every broker", func(s *site) { s.setBroker(2, monitor.BrokerReport{Up: true}) }),
+		by("start every broker", func(s *site) { s.setBroker(2, announce.BrokerReport{Up: true}) }),
 		by(", and let it catch up", func(s *site) {
 			for range 12 {
 				flush(s)
@@ -68,7 +68,7 @@ func paceDisk(pace diskguard.Pace) func(*site) {
 	return func(s *site) { s.machine().slowDisk.Set(slowDisk{s.machine().dataDir, pace}) }
 }
 
-func fullDisk(a *monitor.Announcement) {
+func fullDisk(a *announce.Announcement) {
 	a.Disk = &diskspace.Report{Low: true, InDataDir: a.IsWitness()}
 }
 

@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/fitness"
-	"lockstep/internal/cluster/monitor"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/sys/advice"
 	"lockstep/internal/sys/finding"
@@ -63,7 +63,7 @@ var ofNodes = []scenario{
 
 	{kind: finding.SettingsDiffer, fault: func(s *site) {
 		for id, value := range map[int32]string{1: "auto", subject: "manual"} {
-			s.machines[id].reports.Set(func(a *monitor.Announcement) { a.Settings = "recovery.rebuild=" + value })
+			s.machines[id].reports.Set(func(a *announce.Announcement) { a.Settings = "recovery.rebuild=" + value })
 		}
 	}, steps: []step{
 		by("give every node the same value", func(s *site) { s.report(s.machines[1].reports.Get()) }),
@@ -137,7 +137,7 @@ func crashWhileLeading(s *site) {
 
 // stallWitness makes the subject report that it has applied nothing.
 func stallWitness(s *site) {
-	s.report(func(a *monitor.Announcement) {
+	s.report(func(a *announce.Announcement) {
 		for i := range a.Groups {
 			a.Groups[i].AppliedIndex, a.Groups[i].BrokerIndex = 0, 0
 		}

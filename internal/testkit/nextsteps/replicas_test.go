@@ -7,9 +7,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/apply/topics"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/sys/advice"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/testkit/clustertest"
@@ -41,7 +42,7 @@ var ofReplicas = []scenario{
 	{kind: finding.BrokerUnusable, only: onBroker, fault: breakBroker(finding.BrokerUnusable, "refused"+advice.Next+"check username and password in broker.sasl"),
 		steps: []step{by("check username and password in broker.sasl", restart)}},
 
-	{kind: finding.BrokerStuck, only: onBroker, fault: func(s *site) { s.trouble(subject, apply.StateOpening, "create the topic: timeout") }, steps: []step{
+	{kind: finding.BrokerStuck, only: onBroker, fault: func(s *site) { s.trouble(subject, replicastate.Opening, "create the topic: timeout") }, steps: []step{
 		skip("read Kafka's log on that machine, and fix the error that the broker reports; "),
 		by("if the broker hangs, restart it with its files", endTrouble)}},
 
@@ -93,8 +94,8 @@ var ofReplicas = []scenario{
 	}, steps: []step{run(forceIt), skip(whichSaves)}},
 
 	{kind: finding.Copying, only: onBroker, fault: func(s *site) {
-		s.trouble(subject, apply.StateCopying, "")
-		s.report(func(a *monitor.Announcement) { a.Recovery = &monitor.RecoveryReport{Copy: new(monitor.CopyReport)} })
+		s.trouble(subject, replicastate.Copying, "")
+		s.report(func(a *announce.Announcement) { a.Recovery = &announce.RecoveryReport{Copy: new(announce.CopyReport)} })
 	}, steps: waitForRepair(func(s *site) {
 		endTrouble(s)
 		endReport(s)
@@ -102,9 +103,9 @@ var ofReplicas = []scenario{
 
 	// The lane has closed its connection for a repair, and has waited for its turn for an hour.
 	{kind: finding.CatchingUp, only: onBroker, fault: func(s *site) {
-		s.trouble(subject, apply.StateConnecting, "the topic is being created again on the broker")
+		s.trouble(subject, replicastate.Connecting, "the topic is being created again on the broker")
 		long, a := time.Now().Add(-time.Hour), s.member().Applier
-		s.member().Broker.Set(monitor.BrokerReport{Up: true, Since: long})
+		s.member().Broker.Set(announce.BrokerReport{Up: true, Since: long})
 		a.Edit(func() {
 			p := &a.Trouble[clustertest.TopicGroup(s.topic, 0)][0]
 			p.Since, p.Attempt = long, apply.Attempt{At: long, ForRepair: true}
@@ -118,13 +119,13 @@ var ofReplicas = []scenario{
 
 	{kind: finding.NoCompleteReplica, only: onBroker, fault: func(s *site) {
 		for id := range s.Members {
-			s.setBroker(id, monitor.BrokerReport{Fault: finding.BrokerDown})
+			s.setBroker(id, announce.BrokerReport{Fault: finding.BrokerDown})
 		}
 	}, steps: []step{
 		skip("keep every disk, and "),
 		by("start all nodes and brokers with their files", func(s *site) {
 			for id := range s.Members {
-				s.setBroker(id, monitor.BrokerReport{Up: true})
+				s.setBroker(id, announce.BrokerReport{Up: true})
 			}
 		})}},
 
@@ -159,7 +160,7 @@ var ofReplicas = []scenario{
 			m.dataDir += ".new"
 		}
 		s.Start(1, 2, subject)
-		s.setBroker(subject, monitor.BrokerReport{Fault: finding.BrokerDown})
+		s.setBroker(subject, announce.BrokerReport{Fault: finding.BrokerDown})
 	}, steps: []step{
 		by("start every node with its broker, and wait", startBroker),
 		skip("; lockstep adopt lists what is left, and why")}},
@@ -182,10 +183,10 @@ func withOldTopic(hash uint64) func(*site) {
 }
 
 func breakBroker(fault finding.Kind, reason string) func(*site) {
-	return func(s *site) { s.setBroker(subject, monitor.BrokerReport{Fault: fault, Error: reason}) }
+	return func(s *site) { s.setBroker(subject, announce.BrokerReport{Fault: fault, Error: reason}) }
 }
 
-func endTrouble(s *site) { s.trouble(subject, "", "") }
+func endTrouble(s *site) { s.trouble(subject, replicastate.Ready, "") }
 
 // refuseCertainBatch lets every broker refuse the first batch of partition 0. The fake appliers would vote to truncate it.
 func refuseCertainBatch(s *site) {
@@ -196,7 +197,7 @@ func refuseCertainBatch(s *site) {
 		if id == s.Witness {
 			continue
 		}
-		s.trouble(id, apply.StateRefused, refusal.String())
+		s.trouble(id, replicastate.Refused, refusal.String())
 		m.Applier.Edit(func() {
 			m.Applier.Trouble[refusal.Group][0].BatchKept = true
 			m.Applier.Refused = clustertest.FakeRefusals{Refused: []apply.Refusal{refusal}, BatchIs: apply.BatchRefused}
@@ -216,7 +217,7 @@ func repairEachBroker(s *site) {
 			continue
 		}
 		s.pass(15 * time.Second)
-		s.trouble(id, "", "")
+		s.trouble(id, replicastate.Ready, "")
 		m.Applier.Edit(func() {
 			if quarantined := m.Applier.Refused.Guilty; len(quarantined) > 0 {
 				s.T.Errorf("node %d has quarantined its replica: %s", id, quarantined[0])

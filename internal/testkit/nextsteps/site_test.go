@@ -12,13 +12,14 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/adopt"
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/raft/raftnode/diskguard"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/rebuild"
 	"lockstep/internal/replica/repair"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
@@ -46,8 +47,8 @@ type machine struct {
 
 	clockOffset watch.Value[time.Duration]
 	slowDisk    watch.Value[slowDisk]
-	reports     watch.Value[func(*monitor.Announcement)] // of the components that the rig lacks
-	brokerDown  watch.Value[bool]                        // as the node's check of data_dir finds it
+	reports     watch.Value[func(*announce.Announcement)] // of the components that the rig lacks
+	brokerDown  watch.Value[bool]                         // as the node's check of data_dir finds it
 }
 
 // slowDisk is the pace of the disk that holds a directory.
@@ -97,7 +98,7 @@ func (s *site) configureParts(c *clustertest.Config) {
 		}
 		return pace
 	}
-	c.Machine.Reports = func(a *monitor.Announcement) {
+	c.Machine.Reports = func(a *announce.Announcement) {
 		if !a.IsWitness() {
 			a.Exchange = new(false)
 		}
@@ -196,15 +197,15 @@ func moveDataDir(s *site) {
 	start(s)
 }
 
-func (s *site) setBroker(id int32, r monitor.BrokerReport) {
+func (s *site) setBroker(id int32, r announce.BrokerReport) {
 	r.Since = time.Now()
 	s.Members[id].Broker.Set(r)
 }
 
-func startBroker(s *site) { s.setBroker(subject, monitor.BrokerReport{Up: true}) }
+func startBroker(s *site) { s.setBroker(subject, announce.BrokerReport{Up: true}) }
 
 // report makes the subject announce something until endReport.
-func (s *site) report(add func(*monitor.Announcement)) { s.machine().reports.Set(add) }
+func (s *site) report(add func(*announce.Announcement)) { s.machine().reports.Set(add) }
 
 func endReport(s *site) { s.report(nil) }
 
@@ -221,12 +222,12 @@ func (s *site) write(value string) {
 }
 
 // trouble gives partition 0 a state on a node's broker. The empty state ends that.
-func (s *site) trouble(id int32, state apply.State, reason string) {
+func (s *site) trouble(id int32, state replicastate.State, reason string) {
 	a, group := s.Members[id].Applier, clustertest.TopicGroup(s.topic, 0)
 	a.Edit(func() {
 		a.Trouble[group] = nil
-		if state != "" {
-			a.Trouble[group] = []apply.PartitionStatus{{Topic: "t", TopicID: s.topic.ID, State: string(state), Reason: reason, Since: time.Now()}}
+		if state != replicastate.Ready {
+			a.Trouble[group] = []apply.PartitionStatus{{Topic: "t", TopicID: s.topic.ID, State: state, Reason: reason, Since: time.Now()}}
 		}
 	})
 }
@@ -242,7 +243,7 @@ func (s *site) quarantine(reason string, refuse func(force bool) error) {
 		})
 	}
 
-	s.trouble(subject, apply.StateQuarantined, reason)
+	s.trouble(subject, replicastate.Quarantined, reason)
 	a, group := s.member().Applier, clustertest.TopicGroup(s.topic, 0)
 	a.Edit(func() {
 		a.Damage = []apply.Damage{{Topic: s.topic.ID, Name: "t", Partitions: a.Trouble[group]}}

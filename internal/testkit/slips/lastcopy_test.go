@@ -119,7 +119,7 @@ func (m *machine) readDisk() {
 	synctest.Wait() // from here on the node does nothing, because no time passes
 
 	m.disk.records = make(offsets)
-	for _, p := range partitions() {
+	for _, p := range append(partitions(), m.r.morePartitions...) {
 		if info := m.broker.Cluster.PartitionInfo(p.topic, p.number); info != nil {
 			m.r.must(m.consume(brokerPort, p, info.LogStartOffset, m.disk.records))
 		}

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/testkit/testdir"
 )
 
@@ -38,6 +38,7 @@ func TestManyPartitions(t *testing.T) {
 func (r *round) playManyPartitions() {
 	r.begin()
 	r.createTopics(wide)
+	r.morePartitions = wide.all()
 	r.heal()
 	for _, p := range wide.all() {
 		if !r.await(readLimit, func() bool { return r.write(p, 100) }) {
@@ -77,9 +78,9 @@ func (r *round) playManyPartitions() {
 func (r *round) checkWholeLoss() {
 	var offered int
 	offersAll := func(m *machine) bool {
-		var losses []monitor.LastReplica
+		var losses []announce.LastReplica
 		r.must(json.Unmarshal(m.admin(http.MethodGet, "/loss"), &losses))
-		offered = len(slices.DeleteFunc(losses, func(l monitor.LastReplica) bool { return l.Topic != wide.name || l.Obstacle != "" }))
+		offered = len(slices.DeleteFunc(losses, func(l announce.LastReplica) bool { return l.Topic != wide.name || l.Obstacle != "" }))
 		return offered == int(wide.partitions)
 	}
 

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"lockstep/internal/cluster/monitor"
+	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/status"
 )
 
@@ -89,9 +89,9 @@ func (r *round) heal() {
 func copies(n status.Node) bool { return n.Recovery != nil && n.Recovery.Copy != nil }
 
 // orderRebuilds runs lockstep rebuild --force. Without --discard that gives up no record.
-func (r *round) orderRebuilds(m *machine, rebuilds []monitor.RebuildStatus) {
+func (r *round) orderRebuilds(m *machine, rebuilds []announce.RebuildStatus) {
 	for _, b := range rebuilds {
-		waits := b.Stage == monitor.StageFrozen || b.Stage == monitor.StageRequest
+		waits := b.Stage == announce.StageFrozen || b.Stage == announce.StageRequest
 		if !waits || time.Since(b.Since) < patience || time.Since(m.ordered[b.Topic]) < patience {
 			continue
 		}

@@ -71,6 +71,8 @@ type round struct {
 	readers  *readers        // the same
 	writing  bool            // clients write while time passes
 
+	morePartitions []partition // beside those of every round
+
 	story  []string
 	log    hclog.Logger
 	logged bytes.Buffer // guarded by log

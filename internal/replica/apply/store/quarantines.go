@@ -140,6 +140,20 @@ func (q *Quarantines) Rebuilding(topic uint64) bool {
 	return q.rebuilding.Has(topic)
 }
 
+// Rebuilds returns the topics for which Rebuilding is true. It may be called before the tables are open.
+func (q *Quarantines) Rebuilds() (topics []uint64) {
+	if q == nil {
+		return nil
+	}
+
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for topic := range q.rebuilding.All() {
+		topics = append(topics, topic)
+	}
+	return topics
+}
+
 // BeginRebuild stores that a topic's old copy is about to be deleted.
 func (q *Quarantines) BeginRebuild(topic uint64) error {
 	q.mu.Lock()
