@@ -46,8 +46,6 @@ func (b *bench) startSecureLockstep(large bool) *featureSide {
 			return
 		}
 		prepareNode(t, n, "-Xmx2g")
-		// The priority of deploy/systemd/lockstep.service. Beside a native cluster, it would give Lockstep an unfair share of the cores.
-		n.Through = []string{"nice", "-n", "-10"}
 	}})
 	c.BringLeadersHome()
 	return b.addFeatureSide(report.Lockstep, &harness.Contestant{Seeds: c.Bootstrap(), Cluster: c, Copies: 3}, loginSeeds)

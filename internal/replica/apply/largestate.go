@@ -2,7 +2,7 @@ package apply
 
 import "time"
 
-// largeStateBytes is the encoded size from which pending checkpoints are fewer and rarer.
+// largeStateBytes is the encoded size from which pending checkpoints are fewer.
 const largeStateBytes = 2 << 20
 
 // pendingLimit returns how many pending checkpoints may be kept. pendingMu is held.
@@ -13,10 +13,17 @@ func (c *checkpointer) pendingLimit() int {
 	return maxPending
 }
 
+const (
+	// A state waits one idleAfter longer for each idleStepBytes of its size.
+	idleStepBytes = 128 << 10
+	// maxIdleFactor limits the wait to a minute, because some operations wait for a checkpoint.
+	maxIdleFactor = 12
+)
+
 // idleFactor lengthens the interval between pending checkpoints in proportion to the state's size, so that encoding a large state
-// uses no more CPU than a small one. The factor is capped, because some operations wait for a checkpoint.
+// uses no more CPU than a small one.
 func (c *checkpointer) idleFactor() time.Duration {
 	c.pendingMu.Lock()
 	defer c.pendingMu.Unlock()
-	return time.Duration(min(1+c.newestSize/largeStateBytes, 6))
+	return time.Duration(min(1+c.newestSize/idleStepBytes, maxIdleFactor))
 }

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"golang.org/x/sync/errgroup"
+
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
 )
@@ -135,21 +137,30 @@ func AllTopics(ctx context.Context, b Listed) ([]ForeignTopic, error) {
 	return listTopics(ctx, b, 0, func(broker.TopicInfo) bool { return false })
 }
 
+// topicsAtOnce is how many topics a listing reads in parallel. They share their requests to the broker.
+const topicsAtOnce = 256
+
 func listTopics(ctx context.Context, b Listed, node int32, ours func(broker.TopicInfo) bool) ([]ForeignTopic, error) {
 	infos, err := b.Topics(ctx)
 	if err != nil {
 		return nil, err
 	}
-	out := []ForeignTopic{}
-	for _, info := range infos {
-		if info.Internal || ours(info) {
-			continue
-		}
-		t, err := bounds(ctx, b, node, info)
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, *t)
+	infos = slices.DeleteFunc(slices.Clone(infos), func(info broker.TopicInfo) bool { return info.Internal || ours(info) })
+
+	out := make([]ForeignTopic, len(infos))
+	var reads errgroup.Group
+	reads.SetLimit(topicsAtOnce)
+	for i, info := range infos {
+		reads.Go(func() error {
+			t, err := bounds(ctx, b, node, info)
+			if err == nil {
+				out[i] = *t
+			}
+			return err
+		})
+	}
+	if err := reads.Wait(); err != nil {
+		return nil, err
 	}
 	slices.SortFunc(out, func(a, b ForeignTopic) int { return strings.Compare(a.Name, b.Name) })
 	return out, nil

@@ -47,6 +47,7 @@ type Loader struct {
 
 	mu      sync.Mutex
 	choices map[uint64]*choice
+	kept    int // the choices that the last visit to all of them has left
 }
 
 // choice records the method by which one topic of the catalog is written.
@@ -170,10 +171,14 @@ func (l *Loader) sweep() {
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if len(l.choices) <= 2*l.kept { // the new choices pay for the visit
+		return
+	}
 	maps.DeleteFunc(l.choices, func(topic uint64, _ *choice) bool {
 		b, _ := l.cfg.Topics.Binding(topic)
 		return b.Gone
 	})
+	l.kept = len(l.choices)
 }
 
 func (l *Loader) discard(key staging.Key) {

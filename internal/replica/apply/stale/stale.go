@@ -15,6 +15,8 @@ import (
 	"slices"
 	"sync"
 
+	"golang.org/x/sync/errgroup"
+
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
@@ -30,8 +32,9 @@ type EndsBroker interface {
 	LastBatch(ctx context.Context, topic string, partition int32, end int64) ([]byte, error)
 }
 
-// aheadAtOnce is how many topics are checked in parallel.
-const aheadAtOnce = 8
+// aheadAtOnce is how many topics are checked in parallel. They share their requests to the broker, and the node starts neither Raft nor
+// its service to clients until all are checked.
+const aheadAtOnce = 1000
 
 // Ahead describes a partition whose log on the broker is longer than the state machines say, and was written by an applier of this
 // cluster. The result is empty if there is no such partition. An applier writes only what its node's Raft log has, so such a
@@ -47,21 +50,18 @@ func Ahead(ctx context.Context, b EndsBroker, groups []*fsm.Group) (string, erro
 	}
 	var mu sync.Mutex
 	var found []string
-	var failed error
-	slots := make(chan struct{}, aheadAtOnce)
-	var wg sync.WaitGroup
+	var checks errgroup.Group
+	checks.SetLimit(aheadAtOnce)
 	for id, o := range opened {
-		slots <- struct{}{}
-		wg.Go(func() {
-			defer func() { <-slots }()
+		checks.Go(func() error {
 			ahead, err := topicAhead(ctx, b, o, func(n int32) *fsm.Partition { return parts[fsm.TP{Topic: id, Partition: n}] })
 			mu.Lock()
 			defer mu.Unlock()
 			found = append(found, ahead...)
-			failed = errors.Join(failed, err)
+			return err
 		})
 	}
-	wg.Wait()
+	failed := checks.Wait()
 	if len(found) > 0 {
 		return slices.Min(found), nil
 	}
