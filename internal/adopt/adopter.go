@@ -13,8 +13,6 @@ import (
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
-	"lockstep/transport"
-	"lockstep/transport/peercall"
 )
 
 type Config struct {
@@ -108,7 +106,7 @@ func New(cfg Config, n *raftnode.Node, v View, requests Requests, transactions T
 		brokers.tookOver = cfg.TakeOver != nil && cfg.TakeOver.Founder
 	}
 	adopter.ctx, adopter.cancel = context.WithCancel(context.Background())
-	n.Handle(transport.MethodLeave, peercall.Handler("the request to leave", adopter.handleLeave))
+	leaveCall.Handle(n, adopter.handleLeave)
 	return adopter
 }
 

@@ -54,10 +54,10 @@ type BrokerTopics struct {
 // one. So the node must not be open yet.
 func NewBrokerTopics(self int32, foreign ForeignTopics, n *raftnode.Node, v View) *BrokerTopics {
 	c := &BrokerTopics{self: self, foreign: foreign, node: n, view: v}
-	n.Handle(transport.MethodForeignTopics, peercall.Handler("a request about the broker's topics", c.localForeignTopics))
-	n.Handle(transport.MethodCheckTopic, peercall.Handler("a request about the broker's topics", c.localObstacle))
-	n.Handle(transport.MethodScanTopic, peercall.Handler("a request about the broker's topics", c.respondToScan))
-	n.Handle(transport.MethodEarlierDecisions, peercall.Handler("a request about the broker's topics", c.localExcerpt))
+	foreignTopicsCall.Handle(n, c.localForeignTopics)
+	checkTopicCall.Handle(n, c.localObstacle)
+	scanTopicCall.Handle(n, c.respondToScan)
+	earlierDecisionsCall.Handle(n, c.localExcerpt)
 	return c
 }
 
@@ -101,6 +101,8 @@ func (b *BrokerTopics) handleScan(ctx context.Context, q scanQuery) (*foreigntop
 	return content, err
 }
 
+var foreignTopicsCall = peercall.NewMethod[scanQuery, []foreigntopics.ForeignTopic](transport.MethodForeignTopics, "a request about the broker's topics")
+
 // localForeignTopics lists the foreign topics of the local broker, or the one with the given name.
 func (b *BrokerTopics) localForeignTopics(ctx context.Context, q scanQuery) ([]foreigntopics.ForeignTopic, error) {
 	if q.Name == "" {
@@ -123,11 +125,11 @@ func (b *BrokerTopics) localForeignTopics(ctx context.Context, q scanQuery) ([]f
 // byNode asks all nodes which foreign topics their brokers hold; with a name, only for that one. It
 // does not wait for nodes that are down.
 func (b *BrokerTopics) byNode(ctx context.Context, name string) (topics map[int32][]foreigntopics.ForeignTopic, silent map[int32]string) {
-	return askBrokers(ctx, b, transport.MethodForeignTopics, scanQuery{Name: name}, b.localForeignTopics)
+	return askBrokers(ctx, b, foreignTopicsCall, scanQuery{Name: name}, b.localForeignTopics)
 }
 
 // askBrokers asks every node whose broker is up; for this node it calls here.
-func askBrokers[Q, A any](ctx context.Context, c *BrokerTopics, method uint8, q Q, here func(context.Context, Q) (A, error)) (responses map[int32]A, silent map[int32]string) {
+func askBrokers[Q, A any](ctx context.Context, c *BrokerTopics, method peercall.Method[Q, A], q Q, here func(context.Context, Q) (A, error)) (responses map[int32]A, silent map[int32]string) {
 	announced := c.view.Announcements()
 	responses, errs := peercall.AskAll(c.node.WithBroker(c.node.Peers()), func(id int32) (none A, err error) {
 		switch a := announced[id]; {
@@ -138,7 +140,7 @@ func askBrokers[Q, A any](ctx context.Context, c *BrokerTopics, method uint8, q 
 		case id == c.self:
 			return here(ctx, q)
 		}
-		return peercall.Ask[A](ctx, c.node, id, method, q)
+		return method.Ask(ctx, c.node, id, q)
 	})
 	silent = make(map[int32]string)
 	for id, err := range errs {
@@ -152,7 +154,7 @@ func (b *BrokerTopics) scan(ctx context.Context, id int32, q scanQuery) (*foreig
 	if id == b.self {
 		return b.handleScan(ctx, q)
 	}
-	response, err := peercall.Ask[scanResponse](ctx, b.node, id, transport.MethodScanTopic, q)
+	response, err := scanTopicCall.Ask(ctx, b.node, id, q)
 	return response.content(), err
 }
 
@@ -162,6 +164,8 @@ type newTopic struct {
 	Partitions int32             `json:"partitions"`
 	Config     map[string]string `json:"config,omitempty"`
 }
+
+var checkTopicCall = peercall.NewMethod[newTopic, *foreigntopics.Obstacle](transport.MethodCheckTopic, "a request about the broker's topics")
 
 func (b *BrokerTopics) localObstacle(ctx context.Context, t newTopic) (*foreigntopics.Obstacle, error) {
 	return b.foreign.Judge(ctx, t.Name, t.Partitions, t.Config)
@@ -192,7 +196,7 @@ func (b *BrokerTopics) CheckName(ctx context.Context, name string) *proxy.KafkaE
 
 // Obstacle returns why a broker permanently refuses a topic, nil if none does.
 func (b *BrokerTopics) Obstacle(ctx context.Context, spec proxy.TopicSpec) *proxy.KafkaError {
-	found, _ := askBrokers(ctx, b, transport.MethodCheckTopic, newTopic{spec.Name, spec.Partitions, spec.Config}, b.localObstacle)
+	found, _ := askBrokers(ctx, b, checkTopicCall, newTopic{spec.Name, spec.Partitions, spec.Config}, b.localObstacle)
 	for _, id := range slices.Sorted(maps.Keys(found)) {
 		o := found[id]
 		if o == nil {

@@ -17,6 +17,7 @@ import (
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/foreigntopics"
 	"lockstep/transport"
+	"lockstep/transport/peercall"
 )
 
 // An earlier cluster has stored its commit decisions on each broker, and some brokers have more than others. The adoption of a topic
@@ -46,7 +47,7 @@ type PartialTransaction struct {
 func (a *Adopter) collectDecisions(ctx context.Context, p *adoptPlan) {
 	ctx, cancel := context.WithTimeout(ctx, collectTimeout)
 	defer cancel()
-	p.excerpts, p.withoutExcerpt = askBrokers(ctx, a.brokers, transport.MethodEarlierDecisions, scanQuery{Name: p.request.Topic}, a.brokers.localExcerpt)
+	p.excerpts, p.withoutExcerpt = askBrokers(ctx, a.brokers, earlierDecisionsCall, scanQuery{Name: p.request.Topic}, a.brokers.localExcerpt)
 
 	members := a.node.Catalog().Voters()
 	maps.DeleteFunc(p.withoutExcerpt, func(id int32, _ string) bool { return !slices.Contains(members, id) })
@@ -98,6 +99,8 @@ func (a *Adopter) isLost(ctx context.Context, name string) bool {
 	byNode, _ := a.brokers.byNode(ctx, name)
 	return len(worthAdopting(byNode)) == 0 && a.node.TopicNamed(name) == nil && !wasDeleted(a.node, name)
 }
+
+var earlierDecisionsCall = peercall.NewMethod[scanQuery, decisions.Excerpt](transport.MethodEarlierDecisions, "a request about the broker's topics")
 
 // localExcerpt returns what the local broker knows of an earlier cluster's transactions in a topic. It need not have the topic.
 func (b *BrokerTopics) localExcerpt(ctx context.Context, q scanQuery) (none decisions.Excerpt, err error) {

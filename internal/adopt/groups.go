@@ -9,6 +9,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/replica/foreigntopics"
 	"lockstep/transport"
+	"lockstep/transport/peercall"
 )
 
 // partBytes is the approximate size of a Raft entry with committed consumer offsets.
@@ -39,12 +40,14 @@ type scanResponse struct {
 	ByGroup []fsm.GroupOffsets `json:"offsets_by_group,omitempty"`
 }
 
-func (b *BrokerTopics) respondToScan(ctx context.Context, q scanQuery) (*scanResponse, error) {
+var scanTopicCall = peercall.NewMethod[scanQuery, scanResponse](transport.MethodScanTopic, "a request about the broker's topics")
+
+func (b *BrokerTopics) respondToScan(ctx context.Context, q scanQuery) (scanResponse, error) {
 	content, err := b.handleScan(ctx, q)
 	if err != nil {
-		return nil, err
+		return scanResponse{}, err
 	}
-	a := &scanResponse{Content: *content}
+	a := scanResponse{Content: *content}
 	if !q.NoOffsets {
 		slices.SortStableFunc(a.Offsets, func(x, y fsm.AdoptedOffset) int { return slices.Compare(x.Group, y.Group) })
 		for i, o := range a.Offsets {
@@ -57,7 +60,7 @@ func (b *BrokerTopics) respondToScan(ctx context.Context, q scanQuery) (*scanRes
 	}
 	a.Offsets = nil
 	if text, _ := json.Marshal(a); len(text) > transport.MaxMessage { // plain data always marshals
-		return nil, fmt.Errorf("its offsets are too many to be sent to another node: run lockstep adopt at node %d", b.self)
+		return scanResponse{}, fmt.Errorf("its offsets are too many to be sent to another node: run lockstep adopt at node %d", b.self)
 	}
 	return a, nil
 }

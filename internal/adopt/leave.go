@@ -63,7 +63,7 @@ func (a *Adopter) Leave(ctx context.Context, o LeaveRequest) map[int32]LeaveRepo
 		case announced[id] == nil:
 			return LeaveReport{}, errors.New("the node is unreachable: start it")
 		}
-		return peercall.Ask[LeaveReport](ctx, a.node, id, transport.MethodLeave, o) // the peer applies leaveTimeout
+		return leaveCall.Ask(ctx, a.node, id, o) // the peer applies leaveTimeout
 	})
 	for id, err := range errs {
 		reports[id] = LeaveReport{Error: err.Error()}
@@ -125,7 +125,9 @@ func (a *Adopter) noteOpenTransactions(ctx context.Context, r *LeaveReport) {
 	}
 }
 
-// handleLeave serves transport.MethodLeave.
+var leaveCall = peercall.NewMethod[LeaveRequest, LeaveReport](transport.MethodLeave, "the request to leave")
+
+// handleLeave serves leaveCall.
 func (a *Adopter) handleLeave(ctx context.Context, o LeaveRequest) (LeaveReport, error) {
 	return a.leaveHere(ctx, o), nil
 }

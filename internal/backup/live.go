@@ -43,7 +43,7 @@ type Live struct {
 
 // Serve registers the peer call for log ends. Every node serves it, with or without backup.to.
 func (l *Live) Serve() {
-	l.Node.Handle(transport.MethodLogEnds, peercall.Handler("a request for log ends", l.groupLogs))
+	logEndsCall.Handle(l.Node, l.groupLogs)
 }
 
 // Folder returns the cluster's folder in the store, or "" until the catalog has the random seed that is part of the folder's name.
@@ -166,7 +166,7 @@ func (l *Live) Logs(ctx context.Context) (all map[fsm.TP]Log, lastErr error) {
 		case leader == l.Self:
 			return l.groupLogs(ctx, uint32(group))
 		default:
-			return peercall.Ask[[]Log](ctx, l.Node, leader, transport.MethodLogEnds, group)
+			return logEndsCall.Ask(ctx, l.Node, leader, uint32(group))
 		}
 	})
 	all = make(map[fsm.TP]Log)
@@ -180,6 +180,8 @@ func (l *Live) Logs(ctx context.Context) (all map[fsm.TP]Log, lastErr error) {
 	}
 	return all, lastErr
 }
+
+var logEndsCall = peercall.NewMethod[uint32, []Log](transport.MethodLogEnds, "a request for log ends")
 
 // groupLogs returns the log bounds of a Raft group's partitions, once a majority has confirmed that this node is its leader.
 func (l *Live) groupLogs(ctx context.Context, group uint32) (logs []Log, err error) {

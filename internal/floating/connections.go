@@ -186,7 +186,9 @@ func (c *connTracker) recordChange(next change) {
 	}
 }
 
-// serveList serves transport.MethodFloatingClients.
+var floatingClientsCall = peercall.NewMethod[listVersion, listUpdate](transport.MethodFloatingClients, "a request for connections")
+
+// serveList serves floatingClientsCall.
 func (c *connTracker) serveList(ctx context.Context, peerVersion listVersion) (listUpdate, error) {
 	if peerVersion.Process == c.version.Process { // Process never changes, so this needs no lock
 		wait, cancel := context.WithTimeout(ctx, pollTimeout)
@@ -218,7 +220,7 @@ func (c *connTracker) pollPeer(ctx context.Context, peers peercall.Caller, peer 
 	var peerVersion listVersion
 	for {
 		call, cancel := context.WithTimeout(ctx, pollTimeout+responseTimeout)
-		u, err := peercall.Ask[listUpdate](call, peers, peer, transport.MethodFloatingClients, peerVersion)
+		u, err := floatingClientsCall.Ask(call, peers, peer, peerVersion)
 		cancel()
 
 		pause := requestInterval

@@ -18,7 +18,6 @@ import (
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
-	"lockstep/transport"
 	"lockstep/transport/peercall"
 )
 
@@ -33,7 +32,7 @@ type Cluster interface {
 // Peers makes and serves the calls between nodes.
 type Peers interface {
 	peercall.Caller
-	Handle(method uint8, h transport.Handler)
+	peercall.Registry
 }
 
 // Keeper decides which floating addresses the node's machine should hold, and requests them from the helper.
@@ -74,7 +73,7 @@ func newKeeper(cfg configs.Config, cluster Cluster, peers Peers, log hclog.Logge
 	k.conns = newConnTracker(k.addresses)
 	k.state.Set(state{report: k.buildReport(k.statusFromKernel(), false)})
 
-	peers.Handle(transport.MethodFloatingClients, peercall.Handler("a request for connections", k.conns.serveList))
+	floatingClientsCall.Handle(peers, k.conns.serveList)
 	return k
 }
 

@@ -42,7 +42,7 @@ func (n *Node) newSafeguards() (s *safeguards, err error) {
 		Defaults: n.topicDefaults, ReadStretch: n.readStretch, SharePartitions: n.parts.SharePartitions}}
 	s.saved = n.newSavedRecords()
 	s.live.Serve()
-	n.raft.Handle(transport.MethodBackupNow, peercall.Handler("a request for a backup point", s.nowHere))
+	backupNowCall.Handle(n.raft, s.nowHere)
 	s.disk = diskspace.New(diskspace.Config{Reserve: cfg.Disk.ReserveOf, DataDirReserve: cfg.Disk.DataDirReserveOf, DataDir: cfg.DataDir, LogDirs: cfg.Broker.LogDirs,
 		BrokerDisks: n.broker.disks, TopicSizes: n.broker.space.TopicSizes, PendingBytes: m.PendingBytes, Logger: n.log.Named("disk")})
 	if cfg.Backup.To != "" {
@@ -139,9 +139,11 @@ func (s *safeguards) Now(ctx context.Context, full bool) (backup.NowResult, erro
 	case s.n.cfg.Node.ID:
 		return s.nowHere(ctx, full)
 	default:
-		return peercall.Ask[backup.NowResult](ctx, s.n.raft, id, transport.MethodBackupNow, full)
+		return backupNowCall.Ask(ctx, s.n.raft, id, full)
 	}
 }
+
+var backupNowCall = peercall.NewMethod[bool, backup.NowResult](transport.MethodBackupNow, "a request for a backup point")
 
 func (s *safeguards) nowHere(ctx context.Context, full bool) (backup.NowResult, error) {
 	if err := s.hasStore(); err != nil {

@@ -38,7 +38,7 @@ type savedRecords struct {
 
 func (n *Node) newSavedRecords() savedRecords {
 	store := n.replicas.saved
-	n.raft.Handle(transport.MethodProduceSaved, peercall.Handler("a batch of saved records", savedProducer{n}.produceHere))
+	produceSavedCall.Handle(n.raft, savedProducer{n}.produceHere)
 	rescuer := &logrescue.Rescuer{Self: n.cfg.Node.ID, Local: logrescue.Serve(n.raft).WithSpool(n.applier.Replicas().Spooled), Monitor: n.parts.Monitor,
 		Views: n.parts.Publisher, Store: store}
 	return savedRecords{store, n, rescuer}
@@ -188,13 +188,15 @@ func (p savedProducer) produceAtLeader(ctx context.Context, b savedBatch) (saved
 
 	ctx, cancel := transport.WithIdleTimeout(ctx, savedAttempt)
 	defer cancel()
-	got, err := peercall.Ask[savedOutcome](ctx, p.n.raft, leader, transport.MethodProduceSaved, b)
+	got, err := produceSavedCall.Ask(ctx, p.n.raft, leader, b)
 	if err != nil {
 		return got, fmt.Errorf("ask its leader, node %d (if a record is above 17 MiB, "+
 			"let this node lead with lockstep transfer): %w", leader, err)
 	}
 	return got, nil
 }
+
+var produceSavedCall = peercall.NewMethod[savedBatch, savedOutcome](transport.MethodProduceSaved, "a batch of saved records")
 
 func (p savedProducer) produceHere(_ context.Context, b savedBatch) (savedOutcome, error) {
 	r := p.n.proxy.Produce(b.Topic, b.Partition, b.Batch, time.Now().Add(savedAttempt))

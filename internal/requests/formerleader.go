@@ -170,14 +170,16 @@ func (rq *Requests) askLeader(ctx context.Context, g *raftnode.Group, waiting []
 func (rq *Requests) visibleAt(ctx context.Context, node int32, batches []committedBatch) (visible []bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askLeaderTimeout)
 	defer cancel()
-	visible, err = peercall.Ask[[]bool](ctx, rq.node, node, transport.MethodVisible, batches)
+	visible, err = visibleCall.Ask(ctx, rq.node, node, batches)
 	if err == nil && len(visible) != len(batches) {
 		err = fmt.Errorf("%d results for %d batches", len(visible), len(batches))
 	}
 	return visible, err
 }
 
-// handleVisible serves transport.MethodVisible. It does not wait for the broker.
+var visibleCall = peercall.NewMethod[[]committedBatch, []bool](transport.MethodVisible, "a request about committed batches")
+
+// handleVisible serves visibleCall. It does not wait for the broker.
 func (rq *Requests) handleVisible(_ context.Context, batches []committedBatch) ([]bool, error) {
 	visible := make([]bool, len(batches))
 	for i, b := range batches {

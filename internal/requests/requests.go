@@ -21,7 +21,6 @@ import (
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/transport"
-	"lockstep/transport/peercall"
 )
 
 // Config are the settings of Requests.
@@ -128,7 +127,7 @@ func New(cfg Config, n *raftnode.Node, a Applier, v View, topics TopicChecker) *
 	rq.ctx, rq.cancel = context.WithCancel(context.Background())
 	n.Handle(transport.MethodReadIndex, rq.handleReadIndex)
 	n.Handle(transport.MethodAccessRevision, rq.handleAccessRevision)
-	n.Handle(transport.MethodVisible, peercall.Handler("a request about committed batches", rq.handleVisible))
+	visibleCall.Handle(n, rq.handleVisible)
 	return rq
 }
 

@@ -49,7 +49,7 @@ func (s *callSlots) of(node int32, repeat bool) chan struct{} {
 // leaderCall is a request to the leader of a group, which may be this node.
 type leaderCall[Q, A any] struct {
 	group      *raftnode.Group
-	method     uint8
+	method     peercall.Method[Q, A]
 	here       func(context.Context, Q) (A, error)
 	newRequest func() Q    // for each try
 	failed     func(error) // may be nil
@@ -93,5 +93,5 @@ func (l leaderCall[Q, A]) try(ctx context.Context, c *Transactions, leader int32
 	if leader == c.cfg.Self {
 		return l.here(ctx, l.newRequest())
 	}
-	return peercall.Ask[A](ctx, c.node, leader, l.method, l.newRequest())
+	return l.method.Ask(ctx, c.node, leader, l.newRequest())
 }

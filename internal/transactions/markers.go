@@ -14,6 +14,8 @@ import (
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/sys/watch"
+	"lockstep/transport"
+	"lockstep/transport/peercall"
 )
 
 // The coordinator retries an endRequest for as long as a broker is down. So a Raft group's leader deduplicates them: it proposes
@@ -115,7 +117,9 @@ func mayBeRemoved(err error) bool {
 	return errors.Is(err, apply.ErrTruncated) || errors.Is(err, apply.ErrSkipped)
 }
 
-// endHere serves transport.MethodEndTransaction.
+var endTransactionCall = peercall.NewMethod[endRequest, endResponse](transport.MethodEndTransaction, "a request about a transaction")
+
+// endHere serves endTransactionCall.
 func (c *Transactions) endHere(ctx context.Context, q endRequest) (response endResponse, err error) {
 	if len(q.End.Partitions) == 0 { // their topics were deleted
 		return response, nil

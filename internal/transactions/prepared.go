@@ -12,7 +12,6 @@ import (
 	"lockstep/internal/raft/proposer"
 	"lockstep/internal/sys/failpoint"
 	"lockstep/internal/sys/watch"
-	"lockstep/transport"
 )
 
 // prepared is a transaction in PrepareCommit or PrepareAbort, whose markers are being written.
@@ -93,7 +92,7 @@ func (c *Transactions) endIn(ctx context.Context, group uint32, e *prepared) end
 		defer c.mu.Unlock()
 		e.lastError = err.Error()
 	}
-	response, err := leaderCall[endRequest, endResponse]{c.node.Group(group), transport.MethodEndTransaction, c.endHere, newRequest, failed}.ask(ctx, c)
+	response, err := leaderCall[endRequest, endResponse]{c.node.Group(group), endTransactionCall, c.endHere, newRequest, failed}.ask(ctx, c)
 	if err == nil {
 		failpoint.Hit(failpoint.TransactionGroupEnded)
 	}

@@ -13,6 +13,7 @@ import (
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/sys/watch"
 	"lockstep/transport"
+	"lockstep/transport/peercall"
 )
 
 // Recovery from a lost quorum may lose the tail of each Raft log. So a partition may have an open transaction that the catalog
@@ -58,7 +59,7 @@ func (c *Transactions) finishRecovery(ctx context.Context) {
 	below := txnids.FirstNumber(settle.Recovery)
 	var aborted []leftOpen
 	for _, g := range c.node.Groups() {
-		more, err := leaderCall[endBelowRequest, []leftOpen]{group: g, method: transport.MethodEndTransactionsBelow, here: c.endBelowHere,
+		more, err := leaderCall[endBelowRequest, []leftOpen]{group: g, method: endTransactionsBelowCall, here: c.endBelowHere,
 			newRequest: func() endBelowRequest { return endBelowRequest{g.ID, below, committing} }}.ask(ctx, c)
 		if err != nil {
 			return
@@ -100,7 +101,9 @@ func (c *Transactions) differences(aborted []leftOpen) (found []string) {
 	return found
 }
 
-// endBelowHere serves transport.MethodEndTransactionsBelow.
+var endTransactionsBelowCall = peercall.NewMethod[endBelowRequest, []leftOpen](transport.MethodEndTransactionsBelow, "a request about a transaction")
+
+// endBelowHere serves endTransactionsBelowCall.
 func (c *Transactions) endBelowHere(ctx context.Context, q endBelowRequest) (aborted []leftOpen, err error) {
 	// A leader has applied all earlier entries, so check leadership before reading the open transactions.
 	g, _, err := c.ledHere(q.Group)

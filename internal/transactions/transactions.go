@@ -16,8 +16,6 @@ import (
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
-	"lockstep/transport"
-	"lockstep/transport/peercall"
 )
 
 // Config are the settings of Transactions.
@@ -111,9 +109,9 @@ func New(cfg Config, n *raftnode.Node, a Applier, v View, r Requests) *Transacti
 	c := &Transactions{cfg: cfg, log: cfg.Logger.Named("transactions"), node: n, applier: a, view: v, requests: r,
 		tracked: make(map[string]*tracked)}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
-	n.Handle(transport.MethodEndTransaction, peercall.Handler("a request about a transaction", c.endHere))
-	n.Handle(transport.MethodEndTransactionsBelow, peercall.Handler("a request about a transaction", c.endBelowHere))
-	n.Handle(transport.MethodVerifyTransaction, peercall.Handler("a request about a transaction", c.verifyHere))
+	endTransactionCall.Handle(n, c.endHere)
+	endTransactionsBelowCall.Handle(n, c.endBelowHere)
+	verifyTransactionCall.Handle(n, c.verifyHere)
 	return c
 }
 

@@ -15,6 +15,7 @@ import (
 	"lockstep/internal/raft/raftnode"
 	"lockstep/proxy"
 	"lockstep/transport"
+	"lockstep/transport/peercall"
 )
 
 // A partition's leader verifies a batch's transaction before it proposes the batch. A negative result must be current, because it
@@ -104,7 +105,7 @@ func (c *Transactions) find(ctx context.Context, g *raftnode.Group, in proxy.Pro
 
 	ctx, cancel := context.WithTimeout(ctx, min(time.Until(deadline), submitTimeout))
 	defer cancel()
-	call := leaderCall[verifyRequest, verifyResponse]{group: c.node.Catalog(), method: transport.MethodVerifyTransaction, here: c.verifyHere,
+	call := leaderCall[verifyRequest, verifyResponse]{group: c.node.Catalog(), method: verifyTransactionCall, here: c.verifyHere,
 		newRequest: func() verifyRequest { return q }}
 	for _, q.Current = range []bool{false, true} {
 		switch a, err := call.ask(ctx, c); {
@@ -132,7 +133,9 @@ func (c *Transactions) lookUp(q *verifyRequest) (a verifyResponse) {
 	return a
 }
 
-// verifyHere serves transport.MethodVerifyTransaction.
+var verifyTransactionCall = peercall.NewMethod[verifyRequest, verifyResponse](transport.MethodVerifyTransaction, "a request about a transaction")
+
+// verifyHere serves verifyTransactionCall.
 func (c *Transactions) verifyHere(ctx context.Context, q verifyRequest) (verifyResponse, error) {
 	if a := c.lookUp(&q); a.mayBeStaleFor(&q) && !q.Current {
 		return a, nil

@@ -16,20 +16,64 @@ type Caller interface {
 	Call(ctx context.Context, node int32, method uint8, payload []byte) ([]byte, error)
 }
 
+// Registry takes the handlers of calls, as transport.Transport does.
+type Registry interface {
+	Handle(method uint8, h transport.Handler)
+}
+
+// Handlers is a Registry whose handlers can be called without a network.
+type Handlers map[uint8]transport.Handler
+
+// Handle implements Registry.
+func (hs Handlers) Handle(method uint8, h transport.Handler) { hs[method] = h }
+
 // None is a request or a response without content. No bytes are sent for it, and none are read.
 type None struct{}
 
+// Method is a call with the request Q and the response A. The caller and the handler use the same Method, so the compiler checks
+// that they agree on the types.
+type Method[Q, A any] struct {
+	number uint8
+	what   string
+}
+
+// NewMethod declares a call. number is one of the Method constants of package transport, which lists them together so that no two
+// calls share one. what names the request in the error if it cannot be read.
+func NewMethod[Q, A any](number uint8, what string) Method[Q, A] {
+	return Method[Q, A]{number, what}
+}
+
 // Ask calls a peer once. It passes on the errors of transport.Transport.Call, which tell whether the
 // handler may have run.
-func Ask[A any](ctx context.Context, c Caller, node int32, method uint8, request any) (response A, err error) {
+func (m Method[Q, A]) Ask(ctx context.Context, c Caller, node int32, request Q) (response A, err error) {
 	raw, err := encode(request)
 	if err == nil {
-		raw, err = c.Call(ctx, node, method, raw)
+		raw, err = c.Call(ctx, node, m.number, raw)
 	}
 	if err == nil {
 		err = decode(raw, &response)
 	}
 	return response, err
+}
+
+// Handle registers f as the handler of the call.
+func (m Method[Q, A]) Handle(r Registry, f func(context.Context, Q) (A, error)) {
+	m.HandleFrom(r, func(ctx context.Context, _ transport.Hello, request Q) (A, error) { return f(ctx, request) })
+}
+
+// HandleFrom is Handle for a response that depends on who asks.
+func (m Method[Q, A]) HandleFrom(r Registry, f func(context.Context, transport.Hello, Q) (A, error)) {
+	r.Handle(m.number, func(ctx context.Context, from transport.Hello, payload []byte) ([]byte, error) {
+		var request Q
+		if err := decode(payload, &request); err != nil {
+			return nil, fmt.Errorf("read %s: %w", m.what, err)
+		}
+		response, err := f(ctx, from, request)
+		if err != nil {
+			return nil, err
+		}
+		return encode(response)
+	})
 }
 
 // AskAll calls ask for all keys at the same time, and waits for every call. A key is a node, or a Raft group whose leader is asked.
@@ -54,26 +98,6 @@ func AskAll[K comparable, A any](keys []K, ask func(K) (A, error)) (responses ma
 		}
 	}
 	return responses, errs
-}
-
-// Handler serves calls with f. what names the request in the error if it cannot be read.
-func Handler[Q, A any](what string, f func(context.Context, Q) (A, error)) transport.Handler {
-	return HandlerFrom(what, func(ctx context.Context, _ transport.Hello, request Q) (A, error) { return f(ctx, request) })
-}
-
-// HandlerFrom is Handler for a response that depends on who asks.
-func HandlerFrom[Q, A any](what string, f func(context.Context, transport.Hello, Q) (A, error)) transport.Handler {
-	return func(ctx context.Context, from transport.Hello, payload []byte) ([]byte, error) {
-		var request Q
-		if err := decode(payload, &request); err != nil {
-			return nil, fmt.Errorf("read %s: %w", what, err)
-		}
-		response, err := f(ctx, from, request)
-		if err != nil {
-			return nil, err
-		}
-		return encode(response)
-	}
 }
 
 func encode(message any) ([]byte, error) {

@@ -13,7 +13,6 @@ import (
 	"lockstep/internal/cluster/safety"
 	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
-	"lockstep/transport"
 	"lockstep/transport/peercall"
 )
 
@@ -140,7 +139,7 @@ func (inv *Inventory) askNodes(ctx context.Context) map[int32]response {
 		if id == inv.cfg.Self {
 			r.report, r.err = inv.ownReport(ctx, peercall.None{})
 		} else {
-			r.report, r.err = peercall.Ask[report](ctx, inv.cfg.Node, id, transport.MethodInventory, peercall.None{})
+			r.report, r.err = inventoryCall.Ask(ctx, inv.cfg.Node, id, peercall.None{})
 		}
 		return r
 	})

@@ -14,8 +14,6 @@ import (
 	"lockstep/internal/groups/sharepartition"
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/requests"
-	"lockstep/transport"
-	"lockstep/transport/peercall"
 )
 
 const (
@@ -57,7 +55,7 @@ func New(cfg Config) *Inventory {
 	inv.snapshots = newCache(MaxAge, func(ctx context.Context) *Snapshot { return newSnapshot(inv.gather(ctx)) })
 	inv.sizes = newCache(sizesMaxAge, inv.askBroker)
 
-	cfg.Node.Handle(transport.MethodInventory, peercall.Handler("a request for the inventory", inv.ownReport))
+	inventoryCall.Handle(cfg.Node, inv.ownReport)
 	return inv
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"lockstep/internal/sys/watch"
+	"lockstep/transport"
 	"lockstep/transport/peercall"
 )
 
@@ -33,6 +34,8 @@ type groupState struct {
 	Type  string `json:"type"`
 	State string `json:"state"`
 }
+
+var inventoryCall = peercall.NewMethod[peercall.None, report](transport.MethodInventory, "a request for the inventory")
 
 func (inv *Inventory) ownReport(ctx context.Context, _ peercall.None) (report, error) {
 	r := report{Broker: inv.ownSizes(ctx), Rates: inv.meter.rates()}

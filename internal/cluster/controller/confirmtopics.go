@@ -61,7 +61,9 @@ func (c topicChange) isIn(catalog *fsm.Catalog) bool {
 	return t.Name == c.Name && slices.Equal(t.Groups, c.Groups) && t.Revision == c.Revision && maps.Equal(t.Config, c.Config)
 }
 
-// handleConfirmTopics serves transport.MethodConfirmTopics. A catalog that is known to have diverged confirms nothing.
+var confirmTopicsCall = peercall.NewMethod[topicChanges, []uint64](transport.MethodConfirmTopics, "a request to confirm changes of topics")
+
+// handleConfirmTopics serves confirmTopicsCall. A catalog that is known to have diverged confirms nothing.
 func (c *Controller) handleConfirmTopics(ctx context.Context, q topicChanges) (confirmed []uint64, err error) {
 	ctx, cancel := c.withTimeout(ctx, submitTimeout)
 	defer cancel()
@@ -143,7 +145,7 @@ func (c *Controller) askToConfirm(ctx context.Context, voter int32, index uint64
 		if voter == c.cfg.Self {
 			return c.handleConfirmTopics(ctx, q)
 		}
-		return peercall.Ask[[]uint64](ctx, c.node, voter, transport.MethodConfirmTopics, q)
+		return confirmTopicsCall.Ask(ctx, c.node, voter, q)
 	}
 
 	confirmed, err := ask(0)

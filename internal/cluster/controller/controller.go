@@ -140,23 +140,18 @@ func New(cfg Config, n *raftnode.Node, a Applier, v View, requests Proposer) *Co
 		refusalResolver:  &refusalResolver{links: l, refusals: refusals{byPeers: make(map[fsm.TP]peerRefusal), truncations: make(map[fsm.TP]apply.Batch)}}}
 	c.topics.claimed, c.topics.ended = make(map[uint64]struct{}), make(chan struct{}, 1)
 	c.ctx, c.cancel = context.WithCancel(context.Background())
-	for method, h := range c.peerHandlers() {
-		n.Handle(method, h)
-	}
+	c.handleMembers(n)
 	n.HandleNonMembers(transport.MethodReplace, c.handleReplace)
 	return c
 }
 
-// peerHandlers serve the calls of members, by method.
-func (c *Controller) peerHandlers() map[uint8]transport.Handler {
-	return map[uint8]transport.Handler{
-		transport.MethodBatchStatus:  peercall.HandlerFrom("a request for a batch's status", c.handleBatchStatus),
-		transport.MethodVerify:       peercall.Handler("a request to verify replicas", c.handleVerify),
-		transport.MethodLastReplicas: peercall.Handler("a request about incomplete replicas", c.handleLastReplicas),
-		transport.MethodTransfer:     peercall.Handler("a request to transfer leadership", c.handleTransfer),
-
-		transport.MethodConfirmTopics: peercall.Handler("a request to confirm changes of topics", c.handleConfirmTopics),
-	}
+// handleMembers registers the calls that only members may make.
+func (c *Controller) handleMembers(r peercall.Registry) {
+	batchStatusCall.HandleFrom(r, c.handleBatchStatus)
+	verifyCall.Handle(r, c.handleVerify)
+	lastReplicasCall.Handle(r, c.handleLastReplicas)
+	transferCall.Handle(r, c.handleTransfer)
+	confirmTopicsCall.Handle(r, c.handleConfirmTopics)
 }
 
 const (

@@ -8,6 +8,7 @@ import (
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/apply"
 	"lockstep/transport"
+	"lockstep/transport/peercall"
 )
 
 // The tests that run whole nodes see this much of the inside.
@@ -24,7 +25,8 @@ type (
 
 // Handlers are the handlers of peer calls.
 func (c *Controller) Handlers() []transport.Handler {
-	h := c.peerHandlers()
+	h := peercall.Handlers{}
+	c.handleMembers(h)
 	return []transport.Handler{h[transport.MethodBatchStatus], h[transport.MethodTransfer], h[transport.MethodLastReplicas],
 		h[transport.MethodVerify]}
 }

@@ -24,7 +24,9 @@ type lastReplicasRequest struct {
 	Only *fsm.TP `json:"only,omitempty"` // nil: all partitions
 }
 
-// handleLastReplicas serves transport.MethodLastReplicas.
+var lastReplicasCall = peercall.NewMethod[lastReplicasRequest, []announce.LastReplica](transport.MethodLastReplicas, "a request about incomplete replicas")
+
+// handleLastReplicas serves lastReplicasCall.
 func (c *Controller) handleLastReplicas(_ context.Context, q lastReplicasRequest) ([]announce.LastReplica, error) {
 	return slices.DeleteFunc(c.view.LastReplicas(), func(r announce.LastReplica) bool { return q.Only != nil && r.TP != *q.Only }), nil
 }
@@ -95,7 +97,7 @@ func (c *Controller) fetchSalvages(ctx context.Context, a *announce.Announcement
 	ctx, cancel := transport.WithIdleTimeout(ctx, submitTimeout)
 	defer cancel()
 
-	all, err := peercall.Ask[[]announce.LastReplica](ctx, c.node, a.Node, transport.MethodLastReplicas, q)
+	all, err := lastReplicasCall.Ask(ctx, c.node, a.Node, q)
 	if err != nil {
 		return nil // the node then stands in the way of every loss
 	}

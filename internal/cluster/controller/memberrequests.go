@@ -199,7 +199,7 @@ func (c *Controller) Transfer(ctx context.Context, group uint32, to int32) error
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*c.electionStepTimeout(g, newLeaderTimeout))
 	defer cancel()
-	_, err := peercall.Ask[peercall.None](ctx, c.node, leader, transport.MethodTransfer, transferRequest{group, to})
+	_, err := transferCall.Ask(ctx, c.node, leader, transferRequest{group, to})
 	return err
 }
 
@@ -230,7 +230,9 @@ func (c *Controller) transferHere(ctx context.Context, o transferRequest) error 
 	return awaitNewLeader(ctx, c.electionStepTimeout(g, newLeaderTimeout), &g.Leader, c.cfg.Self, o)
 }
 
-// handleTransfer serves transport.MethodTransfer.
+var transferCall = peercall.NewMethod[transferRequest, peercall.None](transport.MethodTransfer, "a request to transfer leadership")
+
+// handleTransfer serves transferCall.
 func (c *Controller) handleTransfer(ctx context.Context, o transferRequest) (peercall.None, error) {
 	return peercall.None{}, c.transferHere(ctx, o)
 }

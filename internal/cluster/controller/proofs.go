@@ -17,6 +17,8 @@ import (
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/advice"
+	"lockstep/transport"
+	"lockstep/transport/peercall"
 )
 
 // staleAfter is the age at which a peer's response is too old to justify a deletion, and must be requested again.
@@ -175,7 +177,9 @@ func (r *rebuilder) localPartitions(topic uint64) ([]localPartition, error) {
 	return local, nil
 }
 
-// handleVerify serves transport.MethodVerify.
+var verifyCall = peercall.NewMethod[repair.VerifyRequest, repair.VerifyResponse](transport.MethodVerify, "a request to verify replicas")
+
+// handleVerify serves verifyCall.
 func (r *rebuilder) handleVerify(ctx context.Context, req repair.VerifyRequest) (repair.VerifyResponse, error) {
 	return r.applier.Verify(ctx, req), nil
 }

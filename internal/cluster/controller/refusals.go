@@ -240,7 +240,7 @@ func (rr *refusalResolver) askMembers(ctx context.Context, q batchQuery) (said b
 	defer cancel()
 	own := rr.batchStatus(rr.cfg.Self, q)
 	responses, errs := peercall.AskAll(raftnode.Without(rr.node.WithBroker(rr.replicaNodes(q.TP)), rr.cfg.Self), func(id int32) (string, error) {
-		return peercall.Ask[string](ctx, rr.node, id, transport.MethodBatchStatus, q)
+		return batchStatusCall.Ask(ctx, rr.node, id, q)
 	})
 
 	said.allowTruncation = allowsTruncation(own) && len(errs) == 0
@@ -269,7 +269,9 @@ func (rr *refusalResolver) batchStatus(asks int32, q batchQuery) string {
 	return rr.applier.BatchStatus(q.Batch, asks)
 }
 
-// handleBatchStatus serves transport.MethodBatchStatus.
+var batchStatusCall = peercall.NewMethod[batchQuery, string](transport.MethodBatchStatus, "a request for a batch's status")
+
+// handleBatchStatus serves batchStatusCall.
 func (rr *refusalResolver) handleBatchStatus(_ context.Context, from transport.Hello, q batchQuery) (string, error) {
 	response := rr.batchStatus(from.NodeID, q)
 	if r := q.Refusal; r != nil && r.Index != 0 && r.Batch() == q.Batch && response == apply.BatchMissing {

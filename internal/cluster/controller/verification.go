@@ -8,8 +8,6 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/watch"
-	"lockstep/transport"
-	"lockstep/transport/peercall"
 )
 
 // A verification has no overall time limit. These timeouts limit how long it may go without progress.
@@ -127,7 +125,7 @@ func (l *links) callVerify(ctx context.Context, id int32, req repair.VerifyReque
 	if id == l.cfg.Self {
 		return l.applier.Verify(ctx, req), context.Cause(ctx)
 	}
-	return peercall.Ask[repair.VerifyResponse](ctx, l.node, id, transport.MethodVerify, req)
+	return verifyCall.Ask(ctx, l.node, id, req)
 }
 
 func (l *links) scrubbedBytes(id int32) uint64 {

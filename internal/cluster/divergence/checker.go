@@ -97,8 +97,8 @@ func New(self int32, n *raftnode.Node, replicas Replicas, log hclog.Logger) *Che
 		c.groups = append(c.groups, &group{Group: g, due: make(chan struct{}, 1), differing: make(map[int32]uint64)})
 	}
 
-	n.Handle(transport.MethodDigests, peercall.Handler("a request for digests", c.handleDigests))
-	n.Handle(transport.MethodState, peercall.HandlerFrom("a request for a Raft group's state", c.handleState))
+	digestsCall.Handle(n, c.handleDigests)
+	stateCall.HandleFrom(n, c.handleState)
 	return c
 }
 
@@ -119,6 +119,8 @@ func (c *Checker) Close() {
 	}
 	c.wg.Wait()
 }
+
+var digestsCall = peercall.NewMethod[peercall.None, report](transport.MethodDigests, "a request for digests")
 
 func (c *Checker) handleDigests(context.Context, peercall.None) (report, error) {
 	r := report{Version: fsm.DigestVersion}
@@ -166,7 +168,7 @@ func (c *Checker) ask(ctx context.Context, nodes []int32) map[int32]report {
 	defer cancel()
 
 	reports, _ := peercall.AskAll(nodes, func(id int32) (report, error) {
-		return peercall.Ask[report](ctx, c.node, id, transport.MethodDigests, peercall.None{})
+		return digestsCall.Ask(ctx, c.node, id, peercall.None{})
 	})
 	maps.DeleteFunc(reports, func(_ int32, r report) bool { return len(r.Groups) != len(c.groups) })
 	return reports

@@ -49,6 +49,8 @@ type export struct {
 	readAt time.Time
 }
 
+var stateCall = peercall.NewMethod[stateRequest, statePart](transport.MethodState, "a request for a Raft group's state")
+
 func (c *Checker) handleState(_ context.Context, from transport.Hello, q stateRequest) (statePart, error) {
 	g := c.node.Group(q.Group)
 	if g == nil || g.Raft() == nil || g.Divergence() != nil {
@@ -94,7 +96,7 @@ func (e *exports) expire() {
 func fetchState(ctx context.Context, peers peercall.Caller, node int32, group uint32) (index uint64, state []byte, err error) {
 	for {
 		call, cancel := transport.WithIdleTimeout(ctx, partTimeout)
-		part, err := peercall.Ask[statePart](call, peers, node, transport.MethodState, stateRequest{group, len(state)})
+		part, err := stateCall.Ask(call, peers, node, stateRequest{group, len(state)})
 		cancel()
 		if err != nil {
 			return 0, nil, err

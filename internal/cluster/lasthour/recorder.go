@@ -25,10 +25,15 @@ const (
 	callTimeout = Interval / 2
 )
 
+var (
+	requestCountersCall = peercall.NewMethod[peercall.None, *counters](transport.MethodRequestCounters, "a request for counters")
+	lastHourCall        = peercall.NewMethod[peercall.None, Hour](transport.MethodLastHour, "a request for the last hour")
+)
+
 // Node is the local node's connection to the others.
 type Node interface {
 	peercall.Caller
-	Handle(method uint8, h transport.Handler)
+	peercall.Registry
 	LeaderChanges() []raftnode.LeaderChange
 }
 
@@ -63,10 +68,8 @@ type Recorder struct {
 func New(cfg Config, n Node) *Recorder {
 	r := &Recorder{cfg: cfg, node: n, metrics: prometheus.NewRegistry(), started: time.Now(), stop: func() {}, inherited: make(map[int32]bool)}
 
-	n.Handle(transport.MethodRequestCounters, peercall.Handler("a request for counters",
-		func(context.Context, peercall.None) (*counters, error) { return r.ownCounters() }))
-	n.Handle(transport.MethodLastHour, peercall.Handler("a request for the last hour",
-		func(context.Context, peercall.None) (Hour, error) { return r.Hour(), nil }))
+	requestCountersCall.Handle(n, func(context.Context, peercall.None) (*counters, error) { return r.ownCounters() })
+	lastHourCall.Handle(n, func(context.Context, peercall.None) (Hour, error) { return r.Hour(), nil })
 	return r
 }
 
@@ -150,7 +153,7 @@ func (r *Recorder) countersOf(ctx context.Context, id int32) *counters {
 	case id == r.cfg.Self:
 		c, err = r.ownCounters()
 	case r.cfg.Alive(id):
-		c, err = peercall.Ask[*counters](ctx, r.node, id, transport.MethodRequestCounters, peercall.None{})
+		c, err = requestCountersCall.Ask(ctx, r.node, id, peercall.None{})
 	}
 	if err != nil {
 		return nil
@@ -168,7 +171,7 @@ func (r *Recorder) inherit(ctx context.Context) {
 			continue
 		}
 
-		theirs, err := peercall.Ask[Hour](ctx, r.node, id, transport.MethodLastHour, peercall.None{})
+		theirs, err := lastHourCall.Ask(ctx, r.node, id, peercall.None{})
 		if err != nil {
 			continue // asked again after the next sample
 		}

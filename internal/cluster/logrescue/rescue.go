@@ -31,7 +31,6 @@ import (
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/saved"
 	"lockstep/transport"
-	"lockstep/transport/peercall"
 )
 
 const (
@@ -166,7 +165,7 @@ func (r *Rescuer) longestLog(ctx context.Context, g *raftnode.Group, q request) 
 
 	var lowest uint64
 	for _, id := range append([]int32{r.Self}, others...) {
-		switch first, err := peercall.Ask[uint64](ctx, r, id, transport.MethodLogStart, q); {
+		switch first, err := logStartCall.Ask(ctx, r, id, q); {
 		case err != nil:
 			return 0, fmt.Errorf("node %d is up, but cannot be reached or has not caught up: %w", id, err)
 		case first != 0 && (node == 0 || first < lowest):
@@ -181,7 +180,7 @@ func (r *Rescuer) fetch(ctx context.Context, node int32, q request, visit func(f
 		ctx, cancel := transport.WithIdleTimeout(ctx, pageTimeout)
 		defer cancel()
 
-		page, err := peercall.Ask[[]byte](ctx, r, node, transport.MethodLostBatches, q)
+		page, err := lostBatchesCall.Ask(ctx, r, node, q)
 		q = request{Page: q.Page + 1}
 		return page, err
 	}}, visit)

@@ -36,7 +36,7 @@ type stream struct {
 // Server reads this node's Raft logs for any node. Safe for concurrent use.
 type Server struct {
 	node     *raftnode.Node
-	handlers map[uint8]transport.Handler
+	handlers peercall.Handlers
 	spool    openSpool
 
 	mu      sync.Mutex
@@ -45,16 +45,16 @@ type Server struct {
 
 // Serve registers the peer calls, so the node must not be open yet.
 func Serve(n *raftnode.Node) *Server {
-	s := &Server{node: n, spool: noSpool, streams: make(map[int32]*stream)}
-	s.handlers = map[uint8]transport.Handler{
-		transport.MethodLogStart:    peercall.Handler("a request for the start of a Raft log", s.reach),
-		transport.MethodLostBatches: peercall.HandlerFrom("a request for lost batches", s.lostBatches),
-	}
+	s := &Server{node: n, handlers: peercall.Handlers{}, spool: noSpool, streams: make(map[int32]*stream)}
+	logStartCall.Handle(s.handlers, s.reach)
+	lostBatchesCall.HandleFrom(s.handlers, s.lostBatches)
 	for method, h := range s.handlers {
 		n.Handle(method, h)
 	}
 	return s
 }
+
+var logStartCall = peercall.NewMethod[request, uint64](transport.MethodLogStart, "a request for the start of a Raft log")
 
 // reach returns the first index from which the node has the batches of a loss, 0 if its log is empty.
 func (s *Server) reach(ctx context.Context, q request) (uint64, error) {
@@ -76,6 +76,8 @@ func (s *Server) logStart(ctx context.Context, q request) (uint64, error) {
 	}
 	return g.LogStatus().FirstIndex, nil
 }
+
+var lostBatchesCall = peercall.NewMethod[request, []byte](transport.MethodLostBatches, "a request for lost batches")
 
 func (s *Server) lostBatches(ctx context.Context, from transport.Hello, q request) ([]byte, error) {
 	st, err := s.takeStream(ctx, from.NodeID, q)

@@ -22,7 +22,6 @@ import (
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 	"lockstep/transport"
-	"lockstep/transport/peercall"
 )
 
 type Config struct {
@@ -134,7 +133,7 @@ func New(cfg Config, n *raftnode.Node, a Applier) *Monitor {
 	m.own.losses = make(map[int32]fitness.Losses)
 	m.clocks.judged.Store(new(fitness.Clock))
 	n.Handle(transport.MethodAnnounce, m.handleAnnouncement)
-	n.Handle(transport.MethodReach, peercall.HandlerFrom("a request to dial the caller", m.handleReach))
+	reachCall.HandleFrom(n, m.handleReach)
 	return m
 }
 

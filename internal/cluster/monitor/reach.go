@@ -41,7 +41,7 @@ func (m *Monitor) reachFrom(ctx context.Context, id int32) announce.PeerReach {
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
 	begin := m.cfg.Clock()
-	a, err := peercall.Ask[reachResponse](ctx, m.node, id, transport.MethodReach, peercall.None{})
+	a, err := reachCall.Ask(ctx, m.node, id, peercall.None{})
 	end := m.cfg.Clock()
 	if err != nil {
 		return announce.PeerReach{Error: err.Error()}
@@ -52,7 +52,9 @@ func (m *Monitor) reachFrom(ctx context.Context, id int32) announce.PeerReach {
 	return announce.PeerReach{DialErrors: a.Dialed, ClockOffset: (came + went) / 2, Uncertainty: ((came - went) / 2).Abs()}
 }
 
-// handleReach serves transport.MethodReach.
+var reachCall = peercall.NewMethod[peercall.None, reachResponse](transport.MethodReach, "a request to dial the caller")
+
+// handleReach serves reachCall.
 func (m *Monitor) handleReach(ctx context.Context, from transport.Hello, _ peercall.None) (reachResponse, error) {
 	a := reachResponse{Received: m.cfg.Clock().UnixNano()}
 	addrs := []string{m.node.Address(from.NodeID)}

@@ -18,8 +18,6 @@ import (
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/replica/timesearch"
 	"lockstep/internal/sys/watch"
-	"lockstep/transport"
-	"lockstep/transport/peercall"
 )
 
 // Config are the settings of a Manager. A witness has neither Broker nor Applier, and serves nothing.
@@ -104,7 +102,7 @@ func New(cfg Config, n *raftnode.Node, v View, r Requests) *Manager {
 		partitions: make(map[fsm.TP]*partition), losses: make(map[sharestate.Key]*losses),
 		writers: make(map[sharestate.Key]*letterWriter), rounds: make(chan struct{}, roundsAtOnce)}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
-	n.Handle(transport.MethodSharePositions, peercall.Handler("a request for share-partitions", m.handlePositions))
+	sharePositionsCall.Handle(n, m.handlePositions)
 	return m
 }
 

@@ -124,6 +124,8 @@ type position struct {
 	Done      int64  `json:"d"`
 }
 
+var sharePositionsCall = peercall.NewMethod[positionsRequest, []position](transport.MethodSharePositions, "a request for share-partitions")
+
 func (m *Manager) handlePositions(ctx context.Context, q positionsRequest) (response []position, err error) {
 	all, err := m.LedPositions(ctx, q.RaftGroup, new(string(q.ShareGroup)))
 	for _, p := range all {
@@ -149,7 +151,7 @@ func (m *Manager) SharePositions(ctx context.Context, name string) (all []proxy.
 		case leader == m.cfg.Self:
 			return m.handlePositions(ctx, q)
 		default:
-			return peercall.Ask[[]position](ctx, m.node, leader, transport.MethodSharePositions, q)
+			return sharePositionsCall.Ask(ctx, m.node, leader, q)
 		}
 	})
 	for group := range groups {

@@ -22,7 +22,7 @@ func (n *Node) Discard(ctx context.Context, id int32) error {
 		if member == n.cfg.NodeID {
 			return n.handleDiscard(ctx, id)
 		}
-		return peercall.Ask[peercall.None](ctx, n.transport, member, transport.MethodDiscard, id)
+		return discardCall.Ask(ctx, n.transport, member, id)
 	})
 
 	var all error
@@ -31,6 +31,8 @@ func (n *Node) Discard(ctx context.Context, id int32) error {
 	}
 	return all
 }
+
+var discardCall = peercall.NewMethod[int32, peercall.None](transport.MethodDiscard, "a request to discard a node")
 
 func (n *Node) handleDiscard(_ context.Context, id int32) (peercall.None, error) {
 	return peercall.None{}, n.forgetOtherCluster(id)

@@ -58,7 +58,9 @@ func (p electionPoll) outranks(o electionPoll) bool {
 	return p.Node < o.Node
 }
 
-// handleLeaderGone serves transport.MethodLeaderGone.
+var leaderGoneCall = peercall.NewMethod[leaderGone, electionPoll](transport.MethodLeaderGone, "a request about a dead leader")
+
+// handleLeaderGone serves leaderGoneCall.
 func (n *Node) handleLeaderGone(_ context.Context, q leaderGone) (electionPoll, error) {
 	g := n.Group(q.Group)
 	if g == nil {
@@ -125,7 +127,7 @@ func (g *Group) mayCampaign(ctx context.Context, q leaderGone, own electionPoll)
 	defer cancel()
 	voters := g.Voters()
 	polls, _ := peercall.AskAll(Without(Without(voters, own.Node), q.Leader), func(id int32) (electionPoll, error) {
-		return peercall.Ask[electionPoll](ctx, g.n, id, transport.MethodLeaderGone, q)
+		return leaderGoneCall.Ask(ctx, g.n, id, q)
 	})
 	for _, poll := range polls {
 		if poll.Agrees && !own.outranks(poll) {

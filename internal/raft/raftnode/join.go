@@ -267,7 +267,7 @@ func (n *Node) ask(ctx context.Context, id int32, enter bool) (joinResponse, err
 }
 
 func (n *Node) callJoin(ctx context.Context, id int32, request joinRequest) (joinResponse, error) {
-	return peercall.Ask[joinResponse](ctx, n.transport, id, transport.MethodJoin, request)
+	return joinCall.Ask(ctx, n.transport, id, request)
 }
 
 // bootstrapCluster bootstraps this node. Any number of nodes may do so, because all write the same initial configuration.

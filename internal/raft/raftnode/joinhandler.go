@@ -3,7 +3,6 @@ package raftnode
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/watch"
 	"lockstep/transport"
+	"lockstep/transport/peercall"
 )
 
 // registerTimeout bounds one attempt of a node to register itself.
@@ -21,12 +21,10 @@ const registerTimeout = 5 * time.Second
 // errChangeInProgress tells a node to wait for another membership change. The node is not listed as a rejected peer.
 var errChangeInProgress = errors.New("this one is let in after that")
 
-// handleJoin serves transport.MethodJoin, which rejected peers may call too.
-func (n *Node) handleJoin(ctx context.Context, from transport.Hello, payload []byte) ([]byte, error) {
-	var req joinRequest
-	if err := json.Unmarshal(payload, &req); err != nil {
-		return nil, fmt.Errorf("read a join request: %w", err)
-	}
+var joinCall = peercall.NewMethod[joinRequest, joinResponse](transport.MethodJoin, "a join request")
+
+// handleJoin serves joinCall, which rejected peers may call too.
+func (n *Node) handleJoin(ctx context.Context, from transport.Hello, req joinRequest) (joinResponse, error) {
 	response := joinResponse{Incarnation: n.cfg.Self.Incarnation, Peers: n.bootstrapNodes(), Witness: n.cfg.Self.Witness}
 	req.Enter = req.Enter || req.EnterAsWitness
 	if !n.Member() {
@@ -41,7 +39,7 @@ func (n *Node) handleJoin(ctx context.Context, from transport.Hello, payload []b
 	if n.seedDiffers(from.NodeID, from.Incarnation, req.Cluster) {
 		response.Refused = true
 		response.setProblem(n.noteOtherCluster(from.NodeID, from.Incarnation, req.Cluster.Holds))
-		return json.Marshal(response)
+		return response, nil
 	}
 
 	n.noteBootstrapPeer(from, req)
@@ -63,13 +61,13 @@ func (n *Node) handleJoin(ctx context.Context, from transport.Hello, payload []b
 		response.KnowsOther = errors.Is(err, errOtherRegistered)
 		response.KnowsNone = errors.Is(err, errNotRegistered)
 		response.Refused = !response.KnowsNone
-		return json.Marshal(response)
+		return response, nil
 	}
 
 	response.Server = n.serverIDOf(from.NodeID, from.Incarnation)
 	if response.Server == "" {
 		response.setProblem(notVoting("the node is registered, but this member has not applied the registration yet: its next response will admit the node"))
-		return json.Marshal(response)
+		return response, nil
 	}
 	response.Admitted = true
 	response.Former = n.identity.Load().Former
@@ -78,14 +76,14 @@ func (n *Node) handleJoin(ctx context.Context, from transport.Hello, payload []b
 	if response.Catalog == 0 {
 		response.FirstConfiguration = n.initialAddresses()
 	}
-	return json.Marshal(response)
+	return response, nil
 }
 
 // respondBeforeMembership completes the response of a node that is no member yet, with its objection to forming a new cluster.
-func (n *Node) respondBeforeMembership(from transport.Hello, response joinResponse) ([]byte, error) {
+func (n *Node) respondBeforeMembership(from transport.Hello, response joinResponse) (joinResponse, error) {
 	s, err := n.bootstrap.observe(from.NodeID, from.Incarnation)
 	if err != nil {
-		return nil, err
+		return joinResponse{}, err
 	}
 
 	own := n.bootstrap.objection.Load()
@@ -97,7 +95,7 @@ func (n *Node) respondBeforeMembership(from transport.Hello, response joinRespon
 		response.ObjectionKind = why.Kind
 		response.Waits = own.broker.Text == "" && own.peerDown.Text != ""
 	}
-	return json.Marshal(response)
+	return response, nil
 }
 
 // serverIDOf returns an admitted node's Raft server id, or "" if this node has not applied its registration yet.

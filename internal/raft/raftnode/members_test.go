@@ -276,7 +276,7 @@ func TestWaitingNodeIsNoStranger(t *testing.T) {
 		ask := func(req joinRequest) (a joinResponse) {
 			raw, err := json.Marshal(req)
 			if err == nil {
-				raw, err = one.handleJoin(c.ctx(), transport.Hello{NodeID: 4, Incarnation: "later"}, raw)
+				raw, err = one.handleRawJoin(c.ctx(), transport.Hello{NodeID: 4, Incarnation: "later"}, raw)
 			}
 			if err == nil {
 				err = json.Unmarshal(raw, &a)

@@ -108,14 +108,14 @@ func (n *Node) Init() error {
 	n.cfg.Self.ID = n.cfg.NodeID
 	n.cfg.Self.Incarnation = id.Incarnation
 	n.transport = transport.New(n.transportConfig(id), n)
-	n.transport.Handle(transport.MethodJoin, n.handleJoin)
+	joinCall.HandleFrom(n.transport, n.handleJoin)
 	n.transport.Handle(transport.MethodSubmit, n.handleSubmit)
-	n.Handle(transport.MethodTransferNote, peercall.HandlerFrom("a transfer note", n.handleTransferNote))
+	transferNoteCall.HandleFrom(n, n.handleTransferNote)
 	n.transport.Handle(transport.MethodWatch, n.handleWatch)
-	n.Handle(transport.MethodLeaderGone, peercall.Handler("a request about a dead leader", n.handleLeaderGone))
-	n.Handle(transport.MethodGroupPace, peercall.Handler("a request for a Raft group's pace", n.handleGroupPace))
-	n.Handle(transport.MethodStepDown, peercall.HandlerFrom("a leader's notice that it has stepped down", n.handleStepDown))
-	n.Handle(transport.MethodDiscard, peercall.Handler("a request to discard a node", n.handleDiscard))
+	leaderGoneCall.Handle(n, n.handleLeaderGone)
+	groupPaceCall.Handle(n, n.handleGroupPace)
+	stepDownCall.HandleFrom(n, n.handleStepDown)
+	discardCall.Handle(n, n.handleDiscard)
 	return nil
 }
 
@@ -283,7 +283,7 @@ func closeStores(opened []*stores) error {
 
 // notifyPeers sends a notice to every other node and does not wait for responses. Each call has a channel, which is closed
 // when it ends. A node that is closing makes no calls, so limit the wait for them.
-func (n *Node) notifyPeers(method uint8, notice any) (calls []<-chan struct{}) {
+func (n *Node) notifyPeers[Q any](method peercall.Method[Q, peercall.None], notice Q) (calls []<-chan struct{}) {
 	for _, id := range n.Peers() {
 		if id == n.cfg.NodeID {
 			continue
@@ -295,7 +295,7 @@ func (n *Node) notifyPeers(method uint8, notice any) (calls []<-chan struct{}) {
 			defer close(ended)
 			ctx, cancel := context.WithTimeout(n.life.ctx, time.Second)
 			defer cancel()
-			if _, err := peercall.Ask[peercall.None](ctx, n.transport, id, method, notice); err != nil {
+			if _, err := method.Ask(ctx, n.transport, id, notice); err != nil {
 				n.log.Debug("a notice was not delivered", "node", id, "error", err)
 			}
 		})

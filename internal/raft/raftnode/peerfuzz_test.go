@@ -36,8 +36,10 @@ func FuzzPeerCalls(f *testing.F) {
 	id.Member, id.Known = true, map[int32]string{2: "x"}
 	ctx, cancel := context.WithCancel(f.Context())
 	cancel() // the handlers must not wait
+	notes := peercall.Handlers{}
+	transferNoteCall.HandleFrom(notes, n.handleTransferNote)
 	f.Fuzz(func(t *testing.T, method byte, payload []byte) {
-		handlers := []transport.Handler{n.handleJoin, peercall.HandlerFrom("a transfer note", n.handleTransferNote), n.handleSubmit}
+		handlers := []transport.Handler{n.handleRawJoin, notes[transport.MethodTransferNote], n.handleSubmit}
 		for _, from := range []transport.Hello{{NodeID: 2, Incarnation: "x"}, {NodeID: 3, Incarnation: "y"}} {
 			response, err := handlers[int(method)%len(handlers)](ctx, from, payload)
 			if err == nil && response == nil && method%3 != 1 {
@@ -59,4 +61,11 @@ func FuzzPeerCalls(f *testing.F) {
 			}
 		}
 	})
+}
+
+// handleRawJoin serves a join request as it comes from the network.
+func (n *Node) handleRawJoin(ctx context.Context, from transport.Hello, payload []byte) ([]byte, error) {
+	handlers := peercall.Handlers{}
+	joinCall.HandleFrom(handlers, n.handleJoin)
+	return handlers[transport.MethodJoin](ctx, from, payload)
 }

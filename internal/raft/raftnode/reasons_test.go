@@ -17,7 +17,7 @@ func TestJoinResponseClassifiesItsReason(t *testing.T) {
 		c.waitReady()
 
 		for caller, want := range map[int32]finding.Kind{3: finding.WrongDataDir, 9: finding.NotVoting} {
-			raw, err := c.nodes[1].handleJoin(c.ctx(), transport.Hello{NodeID: caller, Incarnation: "another"}, []byte(`{"compares":true}`))
+			raw, err := c.nodes[1].handleRawJoin(c.ctx(), transport.Hello{NodeID: caller, Incarnation: "another"}, []byte(`{"compares":true}`))
 			var a joinResponse
 			if err != nil || json.Unmarshal(raw, &a) != nil {
 				t.Fatalf("%s, %v", raw, err)

@@ -143,7 +143,7 @@ func TestNodeReplacedTwiceStaysOut(t *testing.T) {
 			t.Fatal(err)
 		}
 		var response joinResponse
-		if body, err := via.handleJoin(c.ctx(), from, raw); err != nil || json.Unmarshal(body, &response) != nil || !response.Refused {
+		if body, err := via.handleRawJoin(c.ctx(), from, raw); err != nil || json.Unmarshal(body, &response) != nil || !response.Refused {
 			t.Errorf("it asks for the place that is kept, and hears %+v, %v", response, err)
 		}
 		// A member that no longer remembers it refuses a data_dir that is not empty.

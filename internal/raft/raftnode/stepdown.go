@@ -56,7 +56,9 @@ type groupPace struct {
 	Receives bool `json:"receives,omitempty"`
 }
 
-// handleGroupPace serves transport.MethodGroupPace.
+var groupPaceCall = peercall.NewMethod[groupTerm, groupPace](transport.MethodGroupPace, "a request for a Raft group's pace")
+
+// handleGroupPace serves groupPaceCall.
 func (n *Node) handleGroupPace(_ context.Context, q groupTerm) (groupPace, error) {
 	g := n.Group(q.Group)
 	if g == nil || g.running.Load() == nil {
@@ -73,7 +75,9 @@ func (n *Node) handleGroupPace(_ context.Context, q groupTerm) (groupPace, error
 	}, nil
 }
 
-// handleStepDown serves transport.MethodStepDown. The usual rules of an early election apply, including the wait for the read lease.
+var stepDownCall = peercall.NewMethod[groupTerm, peercall.None](transport.MethodStepDown, "a leader's notice that it has stepped down")
+
+// handleStepDown serves stepDownCall. The usual rules of an early election apply, including the wait for the read lease.
 func (n *Node) handleStepDown(_ context.Context, from transport.Hello, q groupTerm) (peercall.None, error) {
 	if g := n.Group(q.Group); g != nil && g.Leader.Get() == from.NodeID && g.term() == q.Term {
 		g.liveness.stepDownTerm.Store(q.Term)
@@ -131,7 +135,7 @@ func (m *stepDownMonitor) hasHealthyMajority(ctx context.Context, term uint64, s
 	voters := m.g.Voters()
 	self := m.g.n.cfg.NodeID
 	paces, errs := peercall.AskAll(Without(voters, self), func(id int32) (groupPace, error) {
-		return peercall.Ask[groupPace](ctx, m.g.n, id, transport.MethodGroupPace, groupTerm{m.g.ID, term})
+		return groupPaceCall.Ask(ctx, m.g.n, id, groupTerm{m.g.ID, term})
 	})
 
 	heardSince := time.Now().Add(-m.g.n.cfg.Timing.HeartbeatTimeout)
@@ -178,7 +182,7 @@ func (m *stepDownMonitor) stepDown(term uint64, stalledFor, uncommitted time.Dur
 	// leader.
 	m.trans.Suspend(3*g.n.cfg.Timing.HeartbeatTimeout + 2*g.ElectionTimeout())
 	g.SteppedDown.Set(true)
-	g.n.notifyPeers(transport.MethodStepDown, groupTerm{g.ID, term})
+	g.n.notifyPeers(stepDownCall, groupTerm{g.ID, term})
 }
 
 func (m *stepDownMonitor) resume() {

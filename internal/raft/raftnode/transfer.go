@@ -212,7 +212,7 @@ func (g *Group) sendTransferNote(ctx context.Context, note transferNote) {
 	defer cancel()
 
 	g.setTransferNote(note)
-	for _, ended := range g.n.notifyPeers(transport.MethodTransferNote, note) {
+	for _, ended := range g.n.notifyPeers(transferNoteCall, note) {
 		select {
 		case <-ended:
 		case <-ctx.Done():
@@ -235,7 +235,9 @@ func (g *Group) LastTransfer() (from int32, began time.Time) {
 	return g.transfers.last.From, g.transfers.last.at
 }
 
-// handleTransferNote serves transport.MethodTransferNote.
+var transferNoteCall = peercall.NewMethod[transferNote, peercall.None](transport.MethodTransferNote, "a transfer note")
+
+// handleTransferNote serves transferNoteCall.
 func (n *Node) handleTransferNote(_ context.Context, from transport.Hello, note transferNote) (peercall.None, error) {
 	if g := n.Group(note.Group); g != nil && note.From == from.NodeID {
 		g.setTransferNote(note)

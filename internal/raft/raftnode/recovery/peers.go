@@ -38,6 +38,9 @@ type response struct {
 	HasMajority bool  `json:"has_majority"` // it has been in contact with a majority lately
 }
 
+// joinCall sends an empty request, which does not ask to enter the cluster.
+var joinCall = peercall.NewMethod[struct{}, response](transport.MethodJoin, "a join request")
+
 type admitAll struct{}
 
 func (admitAll) Admit(transport.Hello, bool) error { return nil }
@@ -123,11 +126,11 @@ func askPeers(cfg transport.Config) (map[int32]response, error) {
 
 func ask(ctx context.Context, t *transport.Transport, self transport.Hello, id int32) (response, error) {
 	if id != self.NodeID {
-		return peercall.Ask[response](ctx, t, id, transport.MethodJoin, struct{}{})
+		return joinCall.Ask(ctx, t, id, struct{}{})
 	}
 
 	// The original rejects a handshake with its own id or with a foreign certificate, which proves that it runs.
-	_, err := peercall.Ask[peercall.None](ctx, t, ownAddress, transport.MethodJoin, struct{}{})
+	_, err := joinCall.Ask(ctx, t, ownAddress, struct{}{})
 	if err == nil || !t.DialFailure(ownAddress).Fault.Rejected() {
 		return response{}, errors.New("no other node with this id runs at its address")
 	}
