@@ -2,7 +2,6 @@ package adopt
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -85,13 +84,9 @@ type Adopter struct {
 	unfinished    watch.Value[[]ForeignTopic] // likewise, in the state CopyUnfinished
 
 	rejoinUntil watch.Value[time.Time] // see InitialRebalanceDelay
-
-	ctx    context.Context
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
 }
 
-// New returns an Adopter that does nothing by itself until Open. It registers its peer
+// New returns an Adopter that does nothing by itself until Run. It registers its peer
 // calls, so the node must not be open yet.
 func New(cfg Config, n *raftnode.Node, v View, requests Requests, transactions Transactions, brokers *BrokerTopics) *Adopter {
 	adopter := &Adopter{cfg: cfg, log: cfg.Logger.Named("cluster"), node: n, view: v, requests: requests, transactions: transactions, brokers: brokers}
@@ -104,27 +99,19 @@ func New(cfg Config, n *raftnode.Node, v View, requests Requests, transactions T
 		brokers.finisher = cfg.Tables
 		brokers.earlier.defaults = cfg.Defaults
 		brokers.tookOver = cfg.TakeOver != nil && cfg.TakeOver.Founder
+	} else {
+		close(adopter.takenOver)
 	}
-	adopter.ctx, adopter.cancel = context.WithCancel(context.Background())
 	leaveCall.Handle(n, adopter.handleLeave)
 	return adopter
 }
 
-// Open starts to look for foreign topics.
-func (a *Adopter) Open() {
+// Run takes over from the broker, and then looks for foreign topics until ctx ends.
+func (a *Adopter) Run(ctx context.Context) {
 	if a.brokers == nil {
-		close(a.takenOver)
 		return
 	}
-	a.wg.Go(func() {
-		a.takeOver(a.ctx)
-		close(a.takenOver)
-		a.adoptLoop(a.ctx)
-	})
-}
-
-// Close returns when all goroutines have ended.
-func (a *Adopter) Close() {
-	a.cancel()
-	a.wg.Wait()
+	a.takeOver(ctx)
+	close(a.takenOver)
+	a.adoptLoop(ctx)
 }

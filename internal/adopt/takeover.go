@@ -16,6 +16,7 @@ import (
 	"lockstep/fsm/txnids"
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/foreigntopics"
+	"lockstep/internal/sys/lifecycle"
 	"lockstep/internal/sys/watch"
 	"lockstep/proxy"
 )
@@ -121,9 +122,8 @@ func (a *Adopter) mayTakeOver(ctx context.Context) error {
 }
 
 func (a *Adopter) takeEverything(ctx context.Context) error {
-	logging, stop := context.WithCancel(ctx)
-	defer stop()
-	a.wg.Go(func() { a.logProgress(logging) })
+	logging := lifecycle.Start(a.logProgress)
+	defer logging.Stop()
 
 	a.progress.Set("it reads ACLs, quotas and transactions")
 	// First, because a default quota would throttle the node's reads until it has its own quota.

@@ -13,6 +13,7 @@ import (
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
 	"lockstep/internal/cluster/announce"
+	"lockstep/internal/sys/lifecycle"
 	"lockstep/internal/sys/watch"
 )
 
@@ -171,8 +172,7 @@ func TestUploaderWaitsForItsTurnAndForTheStore(t *testing.T) {
 		reports.Set(map[int32]Report{1: {IntervalMs: 1, CompleteMs: 5}, 2: {IntervalMs: 1}})
 		u := newUploader(a, idleWorld{w})
 		u.cfg.Self, u.cfg.Reports = 2, reports.Get
-		u.Open()
-		defer u.Close()
+		defer lifecycle.Start(u.Run).Stop()
 		watch.Pause(t.Context(), time.Minute)
 		if r := u.Report(); r.Uploading || r.CompleteMs != 5 || u.rounds.Load() != 0 {
 			t.Errorf("beside node 1: %+v", r)
@@ -206,8 +206,7 @@ func TestAnotherNodeUploadsIfOneCannotReachTheStore(t *testing.T) {
 		}
 		away[1].Store(true)
 		for _, u := range nodes {
-			u.Open()
-			defer u.Close()
+			defer lifecycle.Start(u.Run).Stop()
 		}
 		expect := func(uploader int32, unreached bool) {
 			t.Helper()

@@ -11,6 +11,7 @@ import (
 
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
+	"lockstep/internal/sys/lifecycle"
 )
 
 func (m *memoryStore) names() []string { return slices.Sorted(maps.Keys(m.objects)) }
@@ -141,8 +142,7 @@ func TestNowChecksItsChainInTheStore(t *testing.T) {
 			w.write(plain, nil)
 		}
 		u := newUploader(a, idleWorld{w})
-		u.Open()
-		defer u.Close()
+		defer lifecycle.Start(u.Run).Stop()
 		taken, err := u.BackUpNow(t.Context(), false)
 		if name, _ := format.ParseName(taken.Point); err != nil || name.Generation.Number != 2 {
 			t.Errorf("%+v, %v", taken, err)

@@ -53,7 +53,7 @@ type Uploader struct {
 	notes      notesCache
 	maintainer maintainer
 
-	// Only the goroutine of run uses these fields, except that the uploads which it waits for may read session.
+	// Only the goroutine of uploadLoop uses these fields, except that the uploads which it waits for may read session.
 	session          *session
 	writer           *format.Writer
 	logStarts        map[fsm.TP]int64 // the log start offsets that were last read; zeros are omitted
@@ -67,37 +67,29 @@ type Uploader struct {
 
 	reportMu sync.Mutex // held while report is changed
 	report   watch.Value[Report]
-
-	stop func()
 }
 
-// New returns an Uploader that does nothing until Open.
+// New returns an Uploader that does nothing until Run.
 func New(cfg Config, a *archive.Archive, c Cluster) *Uploader {
 	cfg.objectBytes, cfg.readRetryDelay = cmp.Or(cfg.objectBytes, format.ObjectBytes), cmp.Or(cfg.readRetryDelay, readRetryDelay)
-	u := &Uploader{cfg: cfg, log: cfg.Logger, archive: a, cluster: c, wake: make(chan struct{}, 1), stop: func() {}}
+	u := &Uploader{cfg: cfg, log: cfg.Logger, archive: a, cluster: c, wake: make(chan struct{}, 1)}
 	u.maintainer.u, u.notes.tag.UploaderID = u, format.NewID()
 	u.report.Set(Report{IntervalMs: cfg.Interval.Milliseconds(), KeepMs: cfg.Keep.Milliseconds(), Key: a.Keys.ID()})
 	return u
 }
 
-func (u *Uploader) Open() {
+// Run takes restore points and maintains the store until ctx ends. It returns at once if there is no interval.
+func (u *Uploader) Run(ctx context.Context) {
 	if u.cfg.Interval == 0 {
 		return
 	}
-	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
-	wg.Go(func() { u.run(ctx) })
+	wg.Go(func() { u.uploadLoop(ctx) })
 	wg.Go(func() { u.maintainer.run(ctx) })
-	u.stop = func() {
-		cancel()
-		wg.Wait()
-	}
+	wg.Wait()
 }
 
-// Close returns when all goroutines have ended.
-func (u *Uploader) Close() { u.stop() }
-
-func (u *Uploader) run(ctx context.Context) {
+func (u *Uploader) uploadLoop(ctx context.Context) {
 	var nextRoundAt, failingSince, probedAt time.Time
 	for {
 		reports := u.cfg.Reports()

@@ -5,6 +5,7 @@ import (
 	"lockstep/internal/admin"
 	"lockstep/internal/admin/inventory"
 	"lockstep/internal/node/parts"
+	"lockstep/internal/sys/lifecycle"
 )
 
 // adminPort is the admin server with the inventory of topics and groups that it shows.
@@ -26,14 +27,10 @@ func newAdminPort(cfg admin.Config, p *parts.Parts, of inventory.Config, broker 
 	return &adminPort{admin.New(cfg, cluster, of.Node, broker), inv}
 }
 
-func (p *adminPort) Open() error {
-	p.inventory.Open()
-	return p.server.Open()
-}
-
-func (p *adminPort) Close() error {
-	defer p.inventory.Close()
-	return p.server.Close()
+func (p *adminPort) addTo(s *lifecycle.Stack) {
+	s.Go(p.inventory.Run)
+	s.OnOpen(p.server.Open)
+	s.OnClose(p.server.Close)
 }
 
 // isProtected reports whether Kafka clients need a login or an ACL. The catalog knows that of the other members, also on a witness.

@@ -19,6 +19,7 @@ import (
 	"lockstep/internal/cluster/diskspace"
 	"lockstep/internal/requests"
 	"lockstep/internal/security/aclsync"
+	"lockstep/internal/sys/lifecycle"
 	"lockstep/proxy/topicsettings"
 	"lockstep/transport"
 	"lockstep/transport/peercall"
@@ -63,20 +64,12 @@ func (n *Node) newSafeguards() (s *safeguards, err error) {
 	return s, err
 }
 
-func (s *safeguards) Open() {
-	s.disk.Open()
-	s.Restorer.Open()
+func (s *safeguards) addTo(stack *lifecycle.Stack) {
+	stack.Go(s.disk.Run)
+	stack.Add(s.Restorer)
 	if s.uploader != nil {
-		s.uploader.Open()
+		stack.Go(s.uploader.Run)
 	}
-}
-
-func (s *safeguards) Close() {
-	if s.uploader != nil {
-		s.uploader.Close()
-	}
-	s.Restorer.Close()
-	s.disk.Close()
 }
 
 // awaitRoom implements repair.CopyConfig.Room. It resolves n.safe on each call, because the applier is created before it.

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -16,6 +17,7 @@ import (
 	"lockstep/internal/security/certwatch"
 	"lockstep/internal/security/tlsfiles"
 	"lockstep/internal/sys/finding"
+	"lockstep/internal/sys/lifecycle"
 	"lockstep/proxy/server"
 )
 
@@ -33,16 +35,14 @@ func newCertificates(log hclog.Logger) certificates {
 	return certificates{certwatch.New(log), new(startFiles), log}
 }
 
-// Open starts the monitoring.
-func (c certificates) Open(cfg configs.Config) {
-	c.Watch.Open()
-	c.files.Open(cfg)
-}
-
-// Close returns when the monitoring has ended.
-func (c certificates) Close() {
-	c.files.Close()
-	c.Watch.Close()
+// addTo adds the monitoring to a stack. The first check is finished before anyone can ask for the status.
+func (c certificates) addTo(s *lifecycle.Stack, cfg configs.Config) {
+	s.OnOpen(func() error {
+		c.Check(time.Now())
+		return nil
+	})
+	s.Go(c.Watch.Run)
+	s.Go(func(ctx context.Context) { c.files.Run(ctx, cfg) })
 }
 
 // Findings are for status.
@@ -52,8 +52,7 @@ func (c certificates) Findings() []finding.Finding {
 
 // expiry checks the loaded certificates once. It returns those that have expired as an error.
 func (c certificates) expiry() (warnings []string, err error) {
-	c.Watch.Open()
-	c.Watch.Close()
+	c.Check(time.Now())
 
 	found := slices.Clone(c.Watch.Findings())
 	for i, f := range found {

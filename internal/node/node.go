@@ -58,8 +58,6 @@ type Node struct {
 	safe       *safeguards
 	throttle   *throttle.Throttle
 	departures departures
-
-	background background
 }
 
 // departures has the parts that separate the broker from its node: to replace it, or to let it go on alone.
@@ -76,20 +74,13 @@ type clientPorts struct {
 	floating *floating.Keeper // nil without floating.addresses
 	writes   *firstwrite.Guard
 	issued   issuedCertificates
-}
-
-// background tracks the goroutines that no component owns.
-type background struct {
-	serving     chan error         // what ended the Kafka listeners; nil before Open
-	stopPassing context.CancelFunc // stops the goroutines counted in passing
-	stopLinger  context.CancelFunc // ends passLeader
-	passing     sync.WaitGroup
+	serving  chan error // what ended the listeners; nil before Open
 }
 
 // newNode creates the parts of a node.
 func newNode(c core) (Process, error) {
 	cfg, log := c.cfg, c.log
-	n := &Node{core: c, background: background{stopPassing: func() {}, stopLinger: func() {}}}
+	n := &Node{core: c}
 	n.ports.writes = firstwrite.NewGuard(cfg.DataDir)
 	n.throttle = throttle.New()
 	brokerTLS, brokerSASL, err := BrokerSecurity(cfg.Broker)
@@ -117,6 +108,7 @@ func newNode(c core) (Process, error) {
 	if err := n.build(); err != nil {
 		return nil, errors.Join(err, n.replicas.segments.Close())
 	}
+	n.setOrder()
 	return n, nil
 }
 
@@ -280,71 +272,103 @@ func logReport(raft *raftnode.Node) (l announce.LogReport) {
 	return l
 }
 
-// Open starts the components, from the broker connections to the client listeners.
-func (n *Node) Open() error {
-	if n.raft.Member() { // a member has opened the applier before, so its state file must exist
-		if err := store.CheckExists(filepath.Join(n.cfg.DataDir, store.FileName)); err != nil {
-			return err
-		}
+// setOrder lists the components in the order in which they start, from the broker connections to the client listeners. They stop
+// in the reverse order.
+func (n *Node) setOrder() {
+	s := &n.stack
+	s.OnOpen(n.checkStateFile)
+	s.Add(n.broker.network)
+	s.OnOpen(n.openBroker)
+	s.OnClose(n.broker.Close)
+	s.OnClose(n.raft.Close) // Raft starts after the applier, but also stops after it, because the applier reads the Raft logs
+	s.OnClose(n.replicas.segments.Close)
+	s.OnOpen(n.openReplicas)
+	s.OnClose(n.closeReplicas)
+	s.Go(n.access.Run)
+	s.OnClose(n.departures.decisions.Close)
+	s.OnClose(n.departures.standalone.Close)
+
+	n.certs.addTo(s, n.cfg)
+	s.Add(n.parts)
+	s.Go(n.retention.Run)
+	n.safe.addTo(s)
+	n.admin.addTo(s)
+	s.Add(n.topics)
+	s.Go(n.passLost, func(ctx context.Context) { passTopicDefaults(ctx, n.topics, n.replicas.topics) })
+	n.replicas.passingLeaders = s.Go(n.passLeaders)
+
+	s.OnOpen(n.raft.Open)
+	s.Go(
+		n.ports.allowed.Run,
+		n.ports.gate.Run,
+		func(ctx context.Context) { n.ports.issued.Run(ctx, n.broker.health, n.broker.network) },
+		n.runThrottle,
+		n.departures.exchange.Run,
+		n.departures.standalone.Run,
+		n.departures.decisions.Run,
+		n.safe.saved.countWaiting,
+		func(ctx context.Context) { n.safe.saved.KeepPruning(ctx, n.replicas.rebuilder.TopicToSearch) },
+	)
+
+	s.OnOpen(n.proxy.Listen)
+	if n.ports.floating != nil { // not before the ports are open
+		s.Go(n.ports.floating.Run)
 	}
-	n.broker.network.Open()
+	s.OnOpen(n.startServing)
+	s.OnClose(n.stopServing)
+}
+
+// checkStateFile fails if a member has lost the applier's state file. A member has opened the applier before, so the file must exist.
+func (n *Node) checkStateFile() error {
+	if !n.raft.Member() {
+		return nil
+	}
+	return store.CheckExists(filepath.Join(n.cfg.DataDir, store.FileName))
+}
+
+func (n *Node) openBroker() error {
 	if err := n.broker.Open(); err != nil {
 		return fmt.Errorf("watch the broker: %w", err)
 	}
-	if err := n.openReplicas(); err != nil {
-		return err
-	}
-	n.certs.Open(n.cfg)
-	n.access.Open()
-	n.topics.Open()
-	ctx, cancel := context.WithCancel(context.Background())
-	n.background.stopPassing = cancel
-	n.background.passing.Go(func() { passTopicDefaults(ctx, n.topics, n.replicas.topics) })
-	n.background.passing.Go(func() { n.passLost(ctx) })
-	following, stop := context.WithCancel(ctx)
-	n.background.stopLinger = stop
+	return nil
+}
+
+// passLeaders runs passLeader for every Raft group.
+func (n *Node) passLeaders(ctx context.Context) {
+	var wg sync.WaitGroup
 	for _, g := range n.raft.Groups() {
-		n.background.passing.Go(func() {
-			passLeader(following, n.cfg.Node.ID, &g.Leader, func(follows, leads bool) {
+		wg.Go(func() {
+			passLeader(ctx, n.cfg.Node.ID, &g.Leader, func(follows, leads bool) {
 				n.applier.AllowLinger(g.ID, follows)
 				n.applier.AllowPromises(g.ID, leads)
 			})
 		})
 	}
-	n.parts.Open()
-	n.retention.Open()
-	n.safe.Open()
-	if err := n.admin.Open(); err != nil {
-		return err
-	}
-	if err := n.raft.Open(); err != nil {
-		return err
-	}
-	n.background.passing.Go(func() { n.ports.allowed.Run(ctx) })
-	n.background.passing.Go(func() { n.ports.gate.Run(ctx) })
-	n.background.passing.Go(func() { n.ports.issued.Run(ctx, n.broker.health, n.broker.network) })
-	n.background.passing.Go(func() { n.runThrottle(ctx) })
-	n.background.passing.Go(func() { n.departures.exchange.Run(ctx) })
-	n.background.passing.Go(func() { n.departures.standalone.Run(ctx) })
-	n.background.passing.Go(func() { n.departures.decisions.Run(ctx) })
-	n.background.passing.Go(func() { n.safe.saved.countWaiting(ctx) })
-	n.background.passing.Go(func() { n.safe.saved.KeepPruning(ctx, n.replicas.rebuilder.TopicToSearch) })
-	if err := n.proxy.Listen(); err != nil {
-		return err
-	}
-	if n.ports.floating != nil { // not before the ports are open
-		n.background.passing.Go(func() { n.ports.floating.Run(ctx) })
-	}
+	wg.Wait()
+}
+
+func (n *Node) startServing() error {
 	n.log.Info("serving", "node", n.cfg.Node.ID, "version", n.program.version, "kafka", fmt.Sprint(n.proxy.Addrs()),
 		"broker", n.cfg.Broker.BootstrapServer, "raft", n.cfg.Raft.Listen, "admin", n.cfg.Admin.Listen)
-	n.background.serving = make(chan error, 1)
-	go func() { n.background.serving <- n.proxy.Serve() }()
+	n.ports.serving = make(chan error, 1)
+	go func() { n.ports.serving <- n.proxy.Serve() }()
 	return nil
+}
+
+func (n *Node) stopServing() error {
+	closeErr := n.proxy.Close()
+	if n.ports.serving == nil {
+		return closeErr
+	}
+	if err := <-n.ports.serving; !errors.Is(err, server.ErrServerClosed) {
+		return errors.Join(closeErr, err)
+	}
+	return closeErr
 }
 
 // Drain hands over leadership and waits for clients' requests.
 func (n *Node) Drain(ctx context.Context) {
-	n.background.stopLinger()
+	n.replicas.passingLeaders.Cancel()
 	n.parts.Controller.TransferAllLeadership(ctx)
 	if len(n.brokerNodes()) > 1 {
 		n.proxy.RedirectMembers(ctx)
@@ -356,28 +380,6 @@ func (n *Node) Drain(ctx context.Context) {
 		n.log.Warn("the broker is missing acknowledged records, which the Raft logs keep", "next", "start this node again before you use its broker without it")
 	}
 	n.departures.standalone.CatchUp(ctx)
-}
-
-// Close stops the components in reverse order. The applier stops before Raft, because it reads the Raft logs.
-func (n *Node) Close() error {
-	errs := []error{n.proxy.Close()}
-	if n.background.serving != nil {
-		if err := <-n.background.serving; !errors.Is(err, server.ErrServerClosed) {
-			errs = append(errs, err)
-		}
-	}
-	n.background.stopPassing()
-	n.background.passing.Wait()
-	n.topics.Close()
-	errs = append(errs, n.admin.Close())
-	n.safe.Close()
-	n.retention.Close()
-	n.parts.Close()
-	n.certs.Close()
-	errs = append(errs, n.departures.standalone.Close(), n.departures.decisions.Close())
-	errs = append(errs, n.access.Close(), n.closeReplicas(), n.replicas.segments.Close(), n.raft.Close(), n.broker.Close())
-	n.broker.network.Close()
-	return errors.Join(errs...)
 }
 
 // Addrs returns where the open node listens for clients.

@@ -12,6 +12,7 @@ import (
 	"lockstep/internal/cluster/topicdefaults"
 	"lockstep/internal/node/parts"
 	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/lifecycle"
 	"lockstep/transport"
 )
 
@@ -57,6 +58,8 @@ type core struct {
 	parts  *parts.Parts
 	topics *topicdefaults.Defaults
 	admin  *adminPort
+
+	stack lifecycle.Stack
 }
 
 // program is what the program that runs the process provides, besides the settings.
@@ -78,6 +81,12 @@ func (c *core) initRaft(broker raftnode.LocalBroker) error {
 	c.raft.UseNetwork(c.program.network)
 	return c.raft.Init()
 }
+
+// Open starts the components. Call Close even if it fails.
+func (c *core) Open() error { return c.stack.Open() }
+
+// Close stops the components in reverse order.
+func (c *core) Close() error { return c.stack.Close() }
 
 // Monitor returns what the node knows of the cluster.
 func (c *core) Monitor() parts.Knowledge { return c.parts.Knowledge() }

@@ -16,6 +16,7 @@ import (
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/replica/saved"
 	"lockstep/internal/segment/staging"
+	"lockstep/internal/sys/lifecycle"
 	"lockstep/transport"
 )
 
@@ -29,7 +30,8 @@ type replicas struct {
 	saved     *saved.Store
 	segments  *staging.Area
 
-	scrubbing sync.WaitGroup
+	scrubbing      sync.WaitGroup
+	passingLeaders *lifecycle.Task // Drain cancels it, so that the applier no longer delays or promises batches
 }
 
 // buildReplicas creates the applier and the components beside it. The monitor and the controller depend on them, so they are created

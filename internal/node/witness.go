@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"errors"
 	"net"
 	"time"
 
@@ -39,6 +38,7 @@ func newWitness(c core) (Process, error) {
 	adminCfg.Metrics = append(adminCfg.Metrics, w.parts.Divergence)
 	adminCfg.Migration.Leaver = &leaver{stage: w.stage}
 	w.admin = newAdminPort(adminCfg, w.parts, inventory.Config{Self: w.cfg.Node.ID, Node: w.raft}, nil)
+	w.setOrder()
 	return w, nil
 }
 
@@ -63,29 +63,23 @@ func (w *witness) partsConfig() parts.Config {
 	}
 }
 
-func (w *witness) Open() error {
-	w.certs.Open(w.cfg)
-	w.topics.Open()
-	w.parts.Open()
-	if err := w.admin.Open(); err != nil {
-		return err
-	}
-	if err := w.raft.Open(); err != nil {
-		return err
-	}
-	w.log.Info("serving", "node", w.cfg.Node.ID, "version", w.program.version, "witness", true, "raft", w.cfg.Raft.Listen, "admin", w.cfg.Admin.Listen)
-	return nil
+// setOrder lists the components in the order in which they start. They stop in the reverse order, except that Raft is the last
+// both to start and to stop.
+func (w *witness) setOrder() {
+	s := &w.stack
+	s.OnClose(w.raft.Close)
+	w.certs.addTo(s, w.cfg)
+	s.Add(w.topics)
+	s.Add(w.parts)
+	w.admin.addTo(s)
+	s.OnOpen(w.raft.Open)
+	s.OnOpen(func() error {
+		w.log.Info("serving", "node", w.cfg.Node.ID, "version", w.program.version, "witness", true, "raft", w.cfg.Raft.Listen, "admin", w.cfg.Admin.Listen)
+		return nil
+	})
 }
 
 func (w *witness) Drain(ctx context.Context) { w.parts.Controller.TransferAllLeadership(ctx) }
-
-func (w *witness) Close() error {
-	err := w.admin.Close()
-	w.parts.Close()
-	w.topics.Close()
-	w.certs.Close()
-	return errors.Join(err, w.raft.Close())
-}
 
 func (w *witness) Addrs() []net.Addr                       { return nil }
 func (w *witness) Failed() (raft, applier <-chan struct{}) { return w.raft.Failed(), nil }

@@ -1,5 +1,5 @@
 // Package sys holds small helpers: watch (waiting for changes), stall (timeouts), lookup (dialing while DNS fails),
-// coalesce (many callers share one request or fsync), persistent (a map that is cheap to copy),
+// lifecycle (starting and stopping in order), coalesce (many callers share one request or fsync), persistent (a map that is cheap to copy),
 // durable, smallfile, boltfile and acl (files), quorum (majorities), shell (quoting),
 // logqueue, progress and words (output, rates and estimates), finding (what status reports),
 // advice (risky operator instructions), maxprocs (GOMAXPROCS), timerslack (fewer wake-ups) and tracemark (marks in

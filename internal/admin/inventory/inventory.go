@@ -44,14 +44,11 @@ type Inventory struct {
 	snapshots *cache[Snapshot]
 	sizes     *cache[brokerSizes]
 	meter     meter
-
-	stop    context.CancelFunc
-	running sync.WaitGroup
 }
 
 // New returns the Inventory of a node that is not open yet.
 func New(cfg Config) *Inventory {
-	inv := &Inventory{cfg: cfg, stop: func() {}}
+	inv := &Inventory{cfg: cfg}
 	inv.snapshots = newCache(MaxAge, func(ctx context.Context) *Snapshot { return newSnapshot(inv.gather(ctx)) })
 	inv.sizes = newCache(sizesMaxAge, inv.askBroker)
 
@@ -59,20 +56,13 @@ func New(cfg Config) *Inventory {
 	return inv
 }
 
-// Open starts the goroutines.
-func (inv *Inventory) Open() {
-	ctx, cancel := context.WithCancel(context.Background())
-	inv.stop = cancel
-
-	inv.running.Go(func() { inv.snapshots.run(ctx) })
-	inv.running.Go(func() { inv.sizes.run(ctx) })
-	inv.running.Go(func() { inv.meter.run(ctx, inv.cfg.Node) })
-}
-
-// Close returns when the goroutines have ended.
-func (inv *Inventory) Close() {
-	inv.stop()
-	inv.running.Wait()
+// Run takes the snapshots that are asked for, and measures the rates, until ctx ends.
+func (inv *Inventory) Run(ctx context.Context) {
+	var wg sync.WaitGroup
+	wg.Go(func() { inv.snapshots.run(ctx) })
+	wg.Go(func() { inv.sizes.run(ctx) })
+	wg.Go(func() { inv.meter.run(ctx, inv.cfg.Node) })
+	wg.Wait()
 }
 
 // Snapshot returns a recent snapshot. If ctx ends first, it returns the error together with the previous snapshot, or with nil.

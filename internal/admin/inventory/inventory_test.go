@@ -16,6 +16,7 @@ import (
 	"lockstep/fsm/consumers"
 	"lockstep/internal/backup"
 	"lockstep/internal/cluster/announce"
+	"lockstep/internal/sys/lifecycle"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
@@ -75,8 +76,7 @@ func (c *cluster) addInventory(m *clustertest.Member) {
 	}
 
 	c.at[m.ID] = New(cfg)
-	c.at[m.ID].Open()
-	c.T.Cleanup(c.at[m.ID].Close)
+	c.T.Cleanup(lifecycle.Start(c.at[m.ID].Run).Stop)
 }
 
 func (c *cluster) pass(d time.Duration) { watch.Pause(c.T.Context(), d) }

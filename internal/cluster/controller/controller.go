@@ -123,13 +123,9 @@ type Controller struct {
 	overdueLogs atomic.Int32 // Raft logs with entries beyond raft.log_max_age
 
 	missingPartitions watch.Value[[]finding.Finding]
-
-	ctx    context.Context
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
 }
 
-// New returns a Controller that changes nothing until Open. It registers its peer
+// New returns a Controller that changes nothing until Run. It registers its peer
 // calls, so the node must not be open yet.
 func New(cfg Config, n *raftnode.Node, a Applier, v View, requests Proposer) *Controller {
 	l := links{cfg: cfg, log: cfg.Logger.Named("cluster"), node: n, view: v, requests: requests, applier: a}
@@ -139,7 +135,6 @@ func New(cfg Config, n *raftnode.Node, a Applier, v View, requests Proposer) *Co
 		rebuilder:        &rebuilder{links: l, rebuilds: newRebuilds()},
 		refusalResolver:  &refusalResolver{links: l, refusals: refusals{byPeers: make(map[fsm.TP]peerRefusal), truncations: make(map[fsm.TP]apply.Batch)}}}
 	c.topics.claimed, c.topics.ended = make(map[uint64]struct{}), make(chan struct{}, 1)
-	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.handleMembers(n)
 	n.HandleNonMembers(transport.MethodReplace, c.handleReplace)
 	return c
@@ -163,31 +158,27 @@ const (
 
 func itoa(n int32) string { return strconv.Itoa(int(n)) }
 
-// Open starts the reconciliation loops.
-func (c *Controller) Open() {
+// Run runs the reconciliation loops until ctx ends.
+func (c *Controller) Run(ctx context.Context) {
+	var wg sync.WaitGroup
 	for _, g := range c.node.Groups() {
-		c.wg.Go(func() { c.memberLoop(c.ctx, g) })
-		c.wg.Go(func() { c.logExpiryLoop(c.ctx, g) })
+		wg.Go(func() { c.memberLoop(ctx, g) })
+		wg.Go(func() { c.logExpiryLoop(ctx, g) })
 		if c.isWitness() {
-			c.wg.Go(func() { c.witnessTransferLoop(c.ctx, g) })
+			wg.Go(func() { c.witnessTransferLoop(ctx, g) })
 		}
 	}
 	if !c.isWitness() {
-		c.wg.Go(func() { c.balanceLoop(c.ctx) })
+		wg.Go(func() { c.balanceLoop(ctx) })
 	}
-	c.wg.Go(func() { c.reconcileLoop(c.ctx) })
-	c.wg.Go(func() { c.missingPartitionsLoop(c.ctx) })
-	c.wg.Go(func() { c.rebuildLoop(c.ctx) })
-	c.wg.Go(func() { c.refillLoop(c.ctx) })
-	c.wg.Go(func() { c.refusalLoop(c.ctx) })
-	c.wg.Go(func() { c.producerLoop(c.ctx) })
+	wg.Go(func() { c.reconcileLoop(ctx) })
+	wg.Go(func() { c.missingPartitionsLoop(ctx) })
+	wg.Go(func() { c.rebuildLoop(ctx) })
+	wg.Go(func() { c.refillLoop(ctx) })
+	wg.Go(func() { c.refusalLoop(ctx) })
+	wg.Go(func() { c.producerLoop(ctx) })
 	if c.cfg.AutoReplace {
-		c.wg.Go(func() { c.askForReplacement(c.ctx) })
+		wg.Go(func() { c.askForReplacement(ctx) })
 	}
-}
-
-// Close returns when all goroutines have ended.
-func (c *Controller) Close() {
-	c.cancel()
-	c.wg.Wait()
+	wg.Wait()
 }

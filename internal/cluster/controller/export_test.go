@@ -34,7 +34,7 @@ func (c *Controller) Handlers() []transport.Handler {
 // NextChange returns the next change of a group's configuration, and what says why it must wait; empty if
 // there is none.
 func (c *Controller) NextChange(group uint32) (name string, check func() error) {
-	next := c.nextChange(c.ctx, c.node.Group(group), c.readMembership(group))
+	next := c.nextChange(context.Background(), c.node.Group(group), c.readMembership(group))
 	if next == nil {
 		return "", nil
 	}

@@ -12,7 +12,6 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -104,7 +103,6 @@ type Guard struct {
 	cfg        Config
 	report     atomic.Pointer[Report]
 	budget     budget
-	stop       func()
 	knownDisks atomic.Pointer[[]Disk] // the broker's disks; empty while they are unknown
 
 	// The measuring goroutine owns the fields below.
@@ -116,33 +114,22 @@ type Guard struct {
 	trend       trend
 }
 
-// New returns a Guard that knows nothing until Open.
+// New returns a Guard that knows nothing until Run.
 func New(cfg Config) *Guard {
 	if cfg.stat == nil {
 		cfg.stat = Stat
 	}
-	g := &Guard{cfg: cfg, stop: func() {}}
+	g := &Guard{cfg: cfg}
 	g.budget.spare.Set(unmeasured)
 	g.knownDisks.Store(new([]Disk))
 	return g
 }
 
-// Open starts to measure.
-func (g *Guard) Open() {
-	ctx, cancel := context.WithCancel(context.Background())
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		for watch.Pause(ctx, g.measure(ctx)) {
-		}
-	})
-	g.stop = func() {
-		cancel()
-		wg.Wait()
+// Run measures until ctx ends.
+func (g *Guard) Run(ctx context.Context) {
+	for watch.Pause(ctx, g.measure(ctx)) {
 	}
 }
-
-// Close returns when the goroutine has ended.
-func (g *Guard) Close() { g.stop() }
 
 // Report returns nil while no free space is known. Any goroutine.
 func (g *Guard) Report() *Report { return g.report.Load() }

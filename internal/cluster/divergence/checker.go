@@ -55,9 +55,6 @@ type Checker struct {
 	log      hclog.Logger
 	groups   []*group
 	exports  exports
-
-	cancel context.CancelFunc // nil before Open
-	wg     sync.WaitGroup
 }
 
 // group is what the checker knows of one Raft group.
@@ -90,7 +87,7 @@ type groupReport struct {
 	Samples    []digests.Sample `json:"samples,omitempty"`
 }
 
-// New returns a checker for a node that is not open yet. It does nothing until Open.
+// New returns a checker for a node that is not open yet. It does nothing until Run.
 func New(self int32, n *raftnode.Node, replicas Replicas, log hclog.Logger) *Checker {
 	c := &Checker{self: self, node: n, replicas: replicas, log: log.Named("divergence"), exports: exports{byCaller: make(map[exportKey]*export)}}
 	for _, g := range n.Groups() {
@@ -102,22 +99,14 @@ func New(self int32, n *raftnode.Node, replicas Replicas, log hclog.Logger) *Che
 	return c
 }
 
-// Open starts the comparisons.
-func (c *Checker) Open() {
-	ctx, cancel := context.WithCancel(context.Background())
-	c.cancel = cancel
-	c.wg.Go(func() { c.compareLoop(ctx) })
+// Run compares and repairs the state machines until ctx ends.
+func (c *Checker) Run(ctx context.Context) {
+	var wg sync.WaitGroup
+	wg.Go(func() { c.compareLoop(ctx) })
 	for _, g := range c.groups {
-		c.wg.Go(func() { c.repairLoop(ctx, g) })
+		wg.Go(func() { c.repairLoop(ctx, g) })
 	}
-}
-
-// Close returns when the checker has stopped.
-func (c *Checker) Close() {
-	if c.cancel != nil {
-		c.cancel()
-	}
-	c.wg.Wait()
+	wg.Wait()
 }
 
 var digestsCall = peercall.NewMethod[peercall.None, report](transport.MethodDigests, "a request for digests")

@@ -144,7 +144,7 @@ func TestMajorityWithACopyCompletesAnInheritedChange(t *testing.T) {
 		c := newCluster(t)
 		c.stopUntilItNeedsASnapshot(3, fsm.CatalogGroup, func() {
 			for _, m := range c.Members {
-				m.Cluster.Controller.Close()
+				m.Cluster.StopController()
 			}
 			c.Submit(c.Members[1].Node, fsm.CatalogGroup, fsm.KindDeleteTopic, fsm.DeleteTopic{Topic: c.topic.ID})
 		})

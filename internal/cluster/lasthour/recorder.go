@@ -52,10 +52,8 @@ type Recorder struct {
 	node    Node
 	metrics *prometheus.Registry
 	started time.Time
-	stop    context.CancelFunc
-	running sync.WaitGroup
 
-	// Owned by run.
+	// Owned by Run.
 	last      map[int32]*counters
 	lastAt    time.Duration
 	inherited map[int32]bool // the peers whose hour has been read
@@ -66,7 +64,7 @@ type Recorder struct {
 
 // New returns a Recorder for a node that is not open yet.
 func New(cfg Config, n Node) *Recorder {
-	r := &Recorder{cfg: cfg, node: n, metrics: prometheus.NewRegistry(), started: time.Now(), stop: func() {}, inherited: make(map[int32]bool)}
+	r := &Recorder{cfg: cfg, node: n, metrics: prometheus.NewRegistry(), started: time.Now(), inherited: make(map[int32]bool)}
 
 	requestCountersCall.Handle(n, func(context.Context, peercall.None) (*counters, error) { return r.ownCounters() })
 	lastHourCall.Handle(n, func(context.Context, peercall.None) (Hour, error) { return r.Hour(), nil })
@@ -76,19 +74,6 @@ func New(cfg Config, n Node) *Recorder {
 // Measure registers the collector that has the metrics of this node's requests.
 func (r *Recorder) Measure(requests prometheus.Collector) { r.metrics.MustRegister(requests) }
 
-// Open starts to take samples.
-func (r *Recorder) Open() {
-	ctx, cancel := context.WithCancel(context.Background())
-	r.stop = cancel
-	r.running.Go(func() { r.run(ctx) })
-}
-
-// Close returns when the goroutine has ended.
-func (r *Recorder) Close() {
-	r.stop()
-	r.running.Wait()
-}
-
 // Hour returns what has been recorded. Any goroutine.
 func (r *Recorder) Hour() Hour {
 	r.mu.Lock()
@@ -97,7 +82,8 @@ func (r *Recorder) Hour() Hour {
 	return Hour{Now: time.Since(r.started), Samples: slices.Clone(r.hour.Samples), Changes: slices.Clone(r.hour.Changes)}
 }
 
-func (r *Recorder) run(ctx context.Context) {
+// Run takes samples until ctx ends.
+func (r *Recorder) Run(ctx context.Context) {
 	for range watch.Each(ctx, time.Tick(Interval)) {
 		if r.poll(ctx) {
 			r.inherit(ctx)

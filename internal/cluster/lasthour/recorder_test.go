@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"lockstep/internal/raft/raftnode"
+	"lockstep/internal/sys/lifecycle"
 	"lockstep/transport"
 )
 
@@ -28,6 +29,7 @@ type testCluster struct {
 
 type testNode struct {
 	*Recorder
+	running           *lifecycle.Task
 	cluster           *testCluster
 	handlers          map[uint8]transport.Handler
 	changes           []raftnode.LeaderChange
@@ -97,8 +99,7 @@ func (c *testCluster) start(id int32) *testNode {
 	for _, metric := range []prometheus.Collector{n.requests, n.in, n.out, n.seconds} {
 		n.Measure(metric)
 	}
-	n.Open()
-	c.t.Cleanup(n.Close)
+	n.resume()
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -106,8 +107,13 @@ func (c *testCluster) start(id int32) *testNode {
 	return n
 }
 
+func (n *testNode) resume() {
+	n.running = lifecycle.Start(n.Run)
+	n.cluster.t.Cleanup(n.running.Stop)
+}
+
 func (c *testCluster) stop(n *testNode) {
-	n.Close()
+	n.running.Stop()
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -206,9 +212,9 @@ func TestCountersOfTwoProcessesAreNotCompared(t *testing.T) {
 func TestPauseLeavesAGap(t *testing.T) {
 	withTwoNodes(t, func(t *testing.T, _ *testCluster, one, _ *testNode) {
 		pass(Interval)
-		one.Close()
+		one.running.Stop()
 		pass(time.Minute)
-		one.Open()
+		one.resume()
 		pass(2 * Interval)
 
 		if got := one.Hour().Samples; len(got) != 2 || got[1].From-got[0].To < time.Minute {

@@ -31,14 +31,13 @@ type Group interface{ Read(func(*fsm.Group)) }
 
 // Meter caches the last measured sizes. It is safe for concurrent use.
 type Meter struct {
-	// Set before Open.
+	// Set before Run.
 	AgreedLimit func() int // the memory limit that a majority of the nodes does not exceed; 0: unknown
 
 	OnMeasured func(bytes int) // gets the state's memory
 
 	limits Limits
 	read   func(func(*fsm.Group)) // visits the Raft groups in order
-	stop   func()
 
 	untilDue      atomic.Int64  // the growth that is left until the next measurement
 	due           chan struct{} // capacity 1
@@ -59,7 +58,7 @@ func New[G Group](limits Limits, groups func() []G) *Meter {
 	limits.Memory = cmp.Or(limits.Memory, Default.Memory)
 
 	m := &Meter{AgreedLimit: func() int { return 0 }, OnMeasured: func(int) {},
-		limits: limits, stop: func() {}, due: make(chan struct{}, 1), memory: usage{limit: limits.Memory}}
+		limits: limits, due: make(chan struct{}, 1), memory: usage{limit: limits.Memory}}
 	m.read = func(f func(*fsm.Group)) {
 		for _, g := range groups() {
 			g.Read(f)
@@ -71,21 +70,9 @@ func New[G Group](limits Limits, groups func() []G) *Meter {
 // MemoryLimit returns this node's own limit.
 func (m *Meter) MemoryLimit() int { return m.limits.Memory }
 
-// Open measures the groups, and runs the tasks, until Close.
-func (m *Meter) Open(tasks ...func(context.Context)) {
-	ctx, cancel := context.WithCancel(context.Background())
-	var running sync.WaitGroup
-	m.stop = func() { cancel(); running.Wait() }
-
-	running.Go(func() { m.run(ctx) })
-	for _, task := range tasks {
-		running.Go(func() { task(ctx) })
-	}
-}
-
-// run measures a small state every second, and any state whenever it may have reached a limit. A state machine is blocked while it is
+// Run measures a small state every second, and any state whenever it may have reached a limit. A state machine is blocked while it is
 // measured, so the pauses keep measuring to 0.5 % of the time, and to at most 10 % in a burst.
-func (m *Meter) run(ctx context.Context) {
+func (m *Meter) Run(ctx context.Context) {
 	for took := time.Duration(0); watch.Pause(ctx, min(9*took, time.Second)); {
 		select {
 		case <-time.After(min(max(time.Second, 200*took, m.relaxedPause()), time.Minute)):
@@ -127,9 +114,6 @@ func (m *Meter) NoteGrowth(bytes int) {
 		watch.Signal(m.due)
 	}
 }
-
-// Close stops the measuring.
-func (m *Meter) Close() { m.stop() }
 
 func (m *Meter) measure() {
 	left := m.untilDue.Load()

@@ -11,6 +11,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
 	"lockstep/internal/sys/finding"
+	"lockstep/internal/sys/lifecycle"
 )
 
 type catalog struct {
@@ -40,8 +41,7 @@ func TestWarnsAtHalfAndFillsAtTheLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &catalog{state: fsm.NewGroup(fsm.CatalogGroup)}
 		m := New(Limits{State: 4 << 20, ConsumerGroups: 3 << 20}, func() []*catalog { return []*catalog{c} })
-		m.Open()
-		defer m.Close()
+		defer lifecycle.Start(m.Run).Stop()
 		for _, want := range []struct {
 			groups, problems, warnings int
 			full                       bool

@@ -4,7 +4,6 @@ package parts
 import (
 	"context"
 	"slices"
-	"sync"
 
 	"lockstep/fsm"
 	"lockstep/internal/adopt"
@@ -21,6 +20,7 @@ import (
 	"lockstep/internal/raft/raftnode"
 	"lockstep/internal/requests"
 	"lockstep/internal/sys/finding"
+	"lockstep/internal/sys/lifecycle"
 	"lockstep/internal/transactions"
 )
 
@@ -39,9 +39,9 @@ type Parts struct {
 	LastHour        *lasthour.Recorder
 	Divergence      *divergence.Checker
 
-	evictor      *statesize.Evictor
-	watching     sync.WaitGroup
-	stopWatching context.CancelFunc
+	evictor     *statesize.Evictor
+	stack       lifecycle.Stack
+	controlling *lifecycle.Task
 }
 
 // Config has the settings of each part.
@@ -108,6 +108,7 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 	p.Adopter = adopt.New(cfg.Adopter, n, view, p.Requests, p.Transactions, brokers)
 	p.Reporter = status.NewReporter(cfg.Monitor.Self, cfg.Views.ClusterID, n, p.Monitor, p.Publisher, p.Controller.Rebuilds, cfg.Transactions.BrokerSettings)
 	p.LastHour = p.newLastHour(cfg.Monitor.Self, n)
+	p.setOrder()
 	return p
 }
 
@@ -165,34 +166,25 @@ func (p *Parts) findings() []finding.Finding {
 	return all
 }
 
-// Open starts all parts.
-func (p *Parts) Open() {
-	ctx, cancel := context.WithCancel(context.Background())
-	p.stopWatching = cancel
-	p.watching.Go(func() { p.Monitor.Run(ctx, p.Controller) })
-	p.watching.Go(func() { p.Publisher.Run(ctx) })
-	p.Requests.Open()
-	p.Transactions.Open()
-	p.SharePartitions.Open()
-	p.Controller.Open()
-	p.Adopter.Open()
-	p.StateSize.Open(p.evictor.Run)
-	p.LastHour.Open()
-	p.Divergence.Open()
+// setOrder lists the parts in the order in which they start. They stop in the reverse order.
+func (p *Parts) setOrder() {
+	s := &p.stack
+	s.Go(func(ctx context.Context) { p.Monitor.Run(ctx, p.Controller) }, p.Publisher.Run)
+	s.Add(p.Requests)
+	s.Add(p.Transactions)
+	s.Add(p.SharePartitions)
+	p.controlling = s.Go(p.Controller.Run)
+	s.Go(p.Adopter.Run)
+	s.Go(p.StateSize.Run, p.evictor.Run)
+	s.Go(p.LastHour.Run)
+	s.Go(p.Divergence.Run)
 }
 
+// Open starts all parts.
+func (p *Parts) Open() { _ = p.stack.Open() } // no step can fail
+
 // Close stops all parts.
-func (p *Parts) Close() {
-	p.Divergence.Close()
-	p.LastHour.Close()
-	p.StateSize.Close()
-	p.Adopter.Close()
-	p.Controller.Close()
-	p.SharePartitions.Close()
-	p.Transactions.Close()
-	p.Requests.Close()
-	if p.stopWatching != nil {
-		p.stopWatching()
-	}
-	p.watching.Wait()
-}
+func (p *Parts) Close() { _ = p.stack.Close() } // no step can fail
+
+// StopController stops only the controller, so that a test can leave a change of the catalog unfinished.
+func (p *Parts) StopController() { p.controlling.Stop() }

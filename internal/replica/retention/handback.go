@@ -32,7 +32,7 @@ func (h *handBack) end(now time.Time, sumOfEnds func() int64) bool {
 }
 
 // HandBack restores the topics' own retention settings on the local broker, so that it can run without Lockstep. Any goroutine may
-// call it after Open.
+// call it once the applier is open.
 func (e *Enforcer) HandBack(ctx context.Context) error {
 	now := time.Now()
 	e.handBack.mu.Lock()

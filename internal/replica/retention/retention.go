@@ -97,30 +97,27 @@ type Enforcer struct {
 	node *raftnode.Node
 
 	handBack handBack
-
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
 }
 
-// New returns an Enforcer that does nothing until Open.
+// New returns an Enforcer that does nothing until Run.
 func New(cfg Config, n *raftnode.Node) *Enforcer {
-	return &Enforcer{cfg: cfg, log: cfg.Logger.Named("retention"), node: n, cancel: func() {}}
+	return &Enforcer{cfg: cfg, log: cfg.Logger.Named("retention"), node: n}
 }
 
-// Open starts the checks. The applier is open.
-func (e *Enforcer) Open() {
-	ctx, cancel := context.WithCancel(context.Background())
-	e.cancel = cancel
+// Run enforces retention until ctx ends. The applier must be open.
+func (e *Enforcer) Run(ctx context.Context) {
+	var wg sync.WaitGroup
 	for _, g := range e.node.Groups() {
-		e.wg.Go(func() { (&leader{e: e, g: g, checked: time.Now()}).run(ctx) })
+		wg.Go(func() { (&leader{e: e, g: g, checked: time.Now()}).run(ctx) })
 	}
-	e.wg.Go(func() { e.reconcileLoop(ctx) })
-	e.wg.Go(func() { e.emptiedLoop(ctx) })
-	e.wg.Go(func() {
+	wg.Go(func() { e.reconcileLoop(ctx) })
+	wg.Go(func() { e.emptiedLoop(ctx) })
+	wg.Go(func() {
 		for watch.Pause(ctx, lookEvery) {
 			e.syncBrokerRetention(time.Now())
 		}
 	})
+	wg.Wait()
 }
 
 // Findings returns the warnings for lockstep status. Any goroutine may call it.
@@ -130,12 +127,6 @@ func (e *Enforcer) Findings() (warnings []finding.Finding) {
 			WithNext("allow lockstep's user to describe the broker's configs"))
 	}
 	return warnings
-}
-
-// Close returns when all goroutines have ended.
-func (e *Enforcer) Close() {
-	e.cancel()
-	e.wg.Wait()
 }
 
 // now returns the time of a check, without a group's clock.

@@ -88,8 +88,6 @@ type Enforcer struct {
 	cfg     Config
 	log     hclog.Logger
 	applied appliedRevision
-	cancel  context.CancelFunc // nil before Open
-	wg      sync.WaitGroup
 
 	acls   watch.Value[*knownACLs] // nil before the first comparison
 	quotas atomic.Pointer[quota.Table]
@@ -105,43 +103,34 @@ type Enforcer struct {
 	peers    watch.Value[map[int32]*Holdings]
 	lacking  watch.Value[[]finding.Finding]
 
-	// Only run uses these.
+	// Only syncLoop uses these.
 	warned   map[string]bool // warnings logged
 	hostACLs hostACLs
 	written  written
 	last     *comparison // nil unless the last attempt to change the broker ended without an error
 }
 
-// New returns an Enforcer that does nothing until Open.
+// New returns an Enforcer that does nothing until Run.
 func New(cfg Config) *Enforcer {
 	cfg.Interval, cfg.CurrentFor = cmp.Or(cfg.Interval, reconcileInterval), cmp.Or(cfg.CurrentFor, LeaseTime)
 	return &Enforcer{cfg: cfg, made: time.Now(), log: cfg.Logger.Named("access"), warned: make(map[string]bool), hostACLs: make(hostACLs)}
 }
 
-// Open starts to follow the catalog. It is called once.
-func (e *Enforcer) Open() {
-	ctx, cancel := context.WithCancel(context.Background())
-	e.cancel = cancel
-	e.wg.Go(func() { e.run(ctx) })
-	e.wg.Go(func() { e.confirm(ctx) })
-	e.wg.Go(func() { e.renew(ctx, &e.aclsValidity) })
-	e.wg.Go(func() { e.renew(ctx, &e.usersValidity) })
-	e.wg.Go(func() { e.compareWithPeers(ctx) })
-}
-
-// Close returns when no change is in flight. It may be called more than once.
-func (e *Enforcer) Close() error {
-	if e.cancel != nil {
-		e.cancel()
-	}
-	e.wg.Wait()
-	return nil
+// Run follows the catalog until ctx ends, and returns when no change is in flight. It is called once.
+func (e *Enforcer) Run(ctx context.Context) {
+	var wg sync.WaitGroup
+	wg.Go(func() { e.syncLoop(ctx) })
+	wg.Go(func() { e.confirm(ctx) })
+	wg.Go(func() { e.renew(ctx, &e.aclsValidity) })
+	wg.Go(func() { e.renew(ctx, &e.usersValidity) })
+	wg.Go(func() { e.compareWithPeers(ctx) })
+	wg.Wait()
 }
 
 // Applied is the revision of the catalog's ACLs, quotas and users (fsm.Access) that the broker has.
 func (e *Enforcer) Applied() *watch.Index { return &e.applied.Index }
 
-func (e *Enforcer) run(ctx context.Context) {
+func (e *Enforcer) syncLoop(ctx context.Context) {
 	if !e.awaitConfirmation(ctx) {
 		return
 	}

@@ -15,6 +15,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
+	"lockstep/internal/sys/lifecycle"
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 )
@@ -60,6 +61,7 @@ type accessWorld struct {
 	broker     *accessBroker
 	catalog    *accessCatalog
 	access     *Enforcer
+	running    *lifecycle.Task
 	authorizes atomic.Bool
 	keys       Keys
 	peers      map[int32]*Enforcer
@@ -70,7 +72,6 @@ type accessWorld struct {
 func newAccessWorld(t *testing.T) *accessWorld {
 	w := &accessWorld{t: t, broker: newAccessBroker(), catalog: &accessCatalog{t: t, g: fsm.NewGroup(fsm.CatalogGroup)}}
 	w.start()
-	t.Cleanup(func() { _ = w.access.Close() })
 	return w
 }
 
@@ -82,7 +83,8 @@ func (w *accessWorld) start() {
 			return w.peers[node].HandleCall(payload)
 		},
 		Logger: hclog.New(&hclog.LoggerOptions{Output: w.t.Output(), Level: hclog.Debug})})
-	w.access.Open()
+	w.running = lifecycle.Start(w.access.Run)
+	w.t.Cleanup(w.running.Stop)
 }
 
 func (w *accessWorld) isCurrent(ctx context.Context) error {
@@ -147,9 +149,7 @@ func TestACLsReachTheBroker(t *testing.T) {
 	w.broker.setUp(true)
 	w.eventually("after an older state", "b", "c")
 
-	if err := w.access.Close(); err != nil {
-		t.Fatal(err)
-	}
+	w.running.Stop()
 	rev = remove("b")
 	w.catalog.mu.Lock()
 	again, err := fsm.DecodeGroup(w.catalog.g.Encode())
@@ -248,9 +248,7 @@ func TestOldCatalogIsNotEnforced(t *testing.T) {
 	old := w.catalog.g.Encode()
 	rev = w.catalog.commit(fsm.KindDeleteACLs, fsm.DeleteACLs{ACLs: readACL("a")})
 	w.has("deleted", rev)
-	if err := w.access.Close(); err != nil {
-		t.Fatal(err)
-	}
+	w.running.Stop()
 	var err error
 	if w.catalog.g, err = fsm.DecodeGroup(old); err != nil {
 		t.Fatal(err)

@@ -20,7 +20,7 @@ func (c *accessCatalog) AlterQuotas(_ context.Context, changes []kafkawire.Quota
 
 func TestTheBrokersRulesAreAdopted(t *testing.T) {
 	w := newAccessWorld(t)
-	_ = w.access.Close() // the broker keeps what the catalog has deleted
+	w.running.Stop() // the broker keeps what the catalog has deleted
 	acls, quota := readACL("kept", "revoked"), kafkawire.Quota{UserIs: kafkawire.NameGiven, User: "alice", Key: "producer_byte_rate"}
 	w.catalog.commit(fsm.KindDeleteACLs, fsm.DeleteACLs{ACLs: acls[1:]})
 	w.broker.edit(func() {

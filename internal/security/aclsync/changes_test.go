@@ -39,7 +39,6 @@ func withComparedBroker(t *testing.T, test func(*testing.T, *accessWorld)) {
 		w.create(readACL("old")...)
 		w.setQuota("old", 1)
 		w.start()
-		t.Cleanup(func() { _ = w.access.Close() })
 		synctest.Wait()
 		w.broker.edit(func() {
 			w.broker.log = nil

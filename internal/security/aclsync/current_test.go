@@ -13,6 +13,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/security/hostrules"
 	"lockstep/internal/sys/finding"
+	"lockstep/internal/sys/lifecycle"
 	"lockstep/internal/sys/watch"
 )
 
@@ -31,8 +32,7 @@ func TestRightsEndWithoutACurrentCatalog(t *testing.T) {
 			return nil
 		}, Logger: hclog.NewNullLogger()})
 	catalog.commit(fsm.KindCreateACLs, fsm.CreateACLs{ACLs: readACL("payroll")})
-	a.Open()
-	t.Cleanup(func() { _ = a.Close() })
+	t.Cleanup(lifecycle.Start(a.Run).Stop)
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
 	await := func(what string, grants bool) {
@@ -71,12 +71,11 @@ func TestWaitForACLsEndsWithoutAnAuthorizer(t *testing.T) {
 		a := New(Config{Catalog: &accessCatalog{t: t, g: fsm.NewGroup(fsm.CatalogGroup)}, Broker: b, BrokerChanged: b.Changed, BrokerUp: b.isUp,
 			Authorizes: func() bool { return !hasNone.Load() }, Peers: func() []int32 { return nil },
 			Current: func(context.Context) error { return nil }, Logger: hclog.NewNullLogger()})
-		t.Cleanup(func() { _ = a.Close() })
 		begun, got := time.Now(), make(chan *hostrules.Rules)
 		go func() { got <- a.HostRules(t.Context()) }()
 		synctest.Wait()
 		hasNone.Store(true)
-		a.Open()
+		t.Cleanup(lifecycle.Start(a.Run).Stop)
 		if rules := <-got; rules == nil || !rules.None() || time.Since(begun) >= aclsWait {
 			t.Errorf("the request gets %v after %s", rules, time.Since(begun))
 		}

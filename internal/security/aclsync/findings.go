@@ -22,7 +22,7 @@ type comparison struct {
 	noQuotas bool                    // the broker has listed its quotas, and none is for a client
 	run      <-chan struct{}         // closed when the broker goes down: it may come back from a backup
 
-	// Only run uses these.
+	// Only syncLoop uses these.
 	source   *fsm.Access                 // only for its identity: a snapshot replaces it
 	newAfter uint64                      // rules with a higher revision have not been sent to the broker yet
 	revision uint64                      // that the broker has, if whole

@@ -10,6 +10,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
+	"lockstep/internal/sys/lifecycle"
 	"lockstep/kafkawire"
 )
 
@@ -36,8 +37,7 @@ func TestUsersThatTheBrokerDidNotTakeAreOutdated(t *testing.T) {
 			a := New(Config{Catalog: catalog, Broker: b, BrokerChanged: b.Changed, BrokerUp: b.isUp, Authenticates: true,
 				Authorizes: func() bool { return false }, Peers: func() []int32 { return nil },
 				Current: func(context.Context) error { return nil }, Logger: hclog.NewNullLogger()})
-			a.Open()
-			t.Cleanup(func() { _ = a.Close() })
+			t.Cleanup(lifecycle.Start(a.Run).Stop)
 			want := func(when string, users map[kafkawire.User]bool, known bool) {
 				synctest.Wait()
 				if got, is := a.OutdatedUsers(t.Context()); is != known || !maps.Equal(got, users) {

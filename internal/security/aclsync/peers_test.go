@@ -8,9 +8,7 @@ import (
 
 func TestAppliedEverywhereIsTheSlowestBrokersRevision(t *testing.T) {
 	own, peer := newAccessWorld(t), newAccessWorld(t)
-	if err := own.access.Close(); err != nil {
-		t.Fatal(err)
-	}
+	own.running.Stop()
 	own.peers = map[int32]*Enforcer{2: peer.access}
 	own.start()
 

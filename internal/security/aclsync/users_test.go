@@ -75,7 +75,6 @@ func newUserWorld(t *testing.T, keys Keys, peers map[int32]*Enforcer) *accessWor
 	w.authorizes.Store(true)
 	w.catalog.commit(fsm.KindRaiseFeatureLevel, fsm.RaiseFeatureLevel{Level: fsm.IdentityLevel, Seed: 1})
 	w.start()
-	t.Cleanup(func() { _ = w.access.Close() })
 	return w
 }
 
@@ -159,7 +158,7 @@ func TestNodeWithOtherKeys(t *testing.T) {
 	w := newUserWorld(t, mustKeys(t, keyA), nil)
 	w.alter(password("alice", "first"))
 	restart := func(keys Keys) {
-		_ = w.access.Close()
+		w.running.Stop()
 		w.keys = keys
 		w.start()
 	}

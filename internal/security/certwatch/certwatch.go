@@ -5,7 +5,6 @@ package certwatch
 import (
 	"context"
 	"crypto/x509"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -46,9 +45,7 @@ type Watch struct {
 	log     hclog.Logger
 	sources []Source
 	checks  []func(now time.Time) []finding.Finding
-	cancel  context.CancelFunc // nil before Open
-	wg      sync.WaitGroup
-	logged  map[string]time.Time // by a finding's text; only check uses it
+	logged  map[string]time.Time // by a finding's text; only Check uses it
 
 	seen watch.Value[checkResult]
 }
@@ -62,35 +59,23 @@ type checkResult struct {
 // New returns a Watch without sources.
 func New(log hclog.Logger) *Watch { return &Watch{log: log} }
 
-// Add is called before Open.
+// Add is called before Check.
 func (w *Watch) Add(s Source) { w.sources = append(w.sources, s) }
 
-// AddCheck adds findings about another file that expires. It is called before Open.
+// AddCheck adds findings about another file that expires. It is called before Check.
 func (w *Watch) AddCheck(check func(now time.Time) []finding.Finding) {
 	w.checks = append(w.checks, check)
 }
 
-// Open checks now, and from then on regularly.
-func (w *Watch) Open() {
-	ctx, cancel := context.WithCancel(context.Background())
-	w.cancel = cancel
-	w.check(time.Now())
-	w.wg.Go(func() {
-		for watch.Pause(ctx, lookEvery) {
-			w.check(time.Now())
-		}
-	})
-}
-
-// Close returns when the Watch has ended.
-func (w *Watch) Close() {
-	if w.cancel != nil {
-		w.cancel()
+// Run checks regularly until ctx ends. It begins with a pause, so call Check before it.
+func (w *Watch) Run(ctx context.Context) {
+	for watch.Pause(ctx, lookEvery) {
+		w.Check(time.Now())
 	}
-	w.wg.Wait()
 }
 
-func (w *Watch) check(now time.Time) {
+// Check updates the findings and the metric. It must not be called while Run is running.
+func (w *Watch) Check(now time.Time) {
 	s, logged := checkResult{ends: make(map[string]time.Time)}, make(map[string]time.Time)
 	for _, source := range w.sources {
 		cert := source.InUse(now)

@@ -20,7 +20,7 @@ func TestFromNoticeToRenewal(t *testing.T) {
 	w.Add(Source{Name: "unused", InUse: func(time.Time) *x509.Certificate { return nil }})
 	expect := func(at time.Time, problems, warnings, lines int) {
 		t.Helper()
-		w.check(at)
+		w.Check(at)
 		if p, ws := finding.Messages(w.Findings()); len(p) != problems || len(ws) != warnings || strings.Count(log.String(), "\n") != lines {
 			t.Fatalf("at %s: problems %q, warnings %q, log:\n%s", at, p, ws, &log)
 		}
