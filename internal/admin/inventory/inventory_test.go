@@ -62,7 +62,7 @@ func start(r *clustertest.Rig, older ...int32) *cluster {
 }
 
 func (c *cluster) addInventory(m *clustertest.Member) {
-	cfg := Config{Self: m.ID, Node: m.Node, Monitor: m.Cluster.Monitor, Requests: m.Cluster.Requests, SharePartitions: m.Cluster.SharePartitions}
+	cfg := Config{Self: m.ID, Node: m.Node, Monitor: m.Cluster.Monitor, Views: m.Cluster.Publisher, Requests: m.Cluster.Requests, SharePartitions: m.Cluster.SharePartitions}
 	if m.ID != c.Witness {
 		cfg.Sizes = func(ctx context.Context) (Sizes, error) {
 			c.asked.Add(1)

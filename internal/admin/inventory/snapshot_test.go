@@ -24,7 +24,7 @@ func healthy(topics uint64, partitions int32) *facts {
 
 	for id := uint64(1); id <= topics; id++ {
 		name := fmt.Sprint("t", id)
-		shown := &proxy.Topic{ID: id}
+		shown := &proxy.Topic{ID: id, Name: name}
 		f.view.Topics.Put(shown)
 		f.topics[name] = &fsm.CatalogTopic{ID: id, Name: name, Opened: partitions, Groups: make([]uint32, partitions)}
 		leader.Broker.Sizes[name] = map[int32]int64{}
