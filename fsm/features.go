@@ -129,7 +129,7 @@ func (c *Catalog) raiseFeatureLevel(a *RaiseFeatureLevel) (Result, bool) {
 		c.HashKey = a.HashKey
 	}
 	if a.Level >= CoordinatorLevel && c.entry.term == 0 {
-		clear(c.Consumers.Groups) // a state machine that tracks only partitions no longer needs consumer groups
+		c.Consumers.ForgetGroups() // a state machine that tracks only partitions no longer needs consumer groups
 	}
 	return Result{}, true
 }

@@ -122,3 +122,22 @@ func TestDeletedTopicDropsUnrelatedEmptyGroups(t *testing.T) {
 		t.Error("the empty group is still there")
 	}
 }
+
+// The applier's state machine tracks only partitions, and drops the groups when the coordinator's level is reached.
+func TestForgottenGroupsLeaveTheIndex(t *testing.T) {
+	m := newMachine(t, CatalogGroup)
+	m.want("an early level", Control(KindRaiseFeatureLevel, RaiseFeatureLevel{Level: CoordinatorLevel - 1, Seed: 1}), Done, 0)
+	id := m.want("reserve", Control(KindReserveTopic, ReserveTopic{Name: "a"}), Done, 0).Topic
+	adoption := AdoptTopic{Topic: id, Name: "a", Groups: 1, Adopted: &Adopted{Sources: []string{"h"}, Partitions: make([]AdoptedPartition, 1)},
+		Offsets: []AdoptedOffset{{Group: []byte("g")}}}
+	m.want("adopt", Control(KindAdoptTopic, adoption), Done, 0)
+	if len(m.Catalog.Consumers.GroupsOfTopic(id)) != 1 {
+		t.Fatal("the adoption has stored no offset")
+	}
+
+	m.want("the coordinator's level", Control(KindRaiseFeatureLevel, RaiseFeatureLevel{Level: CoordinatorLevel}), Done, 0)
+	if groups := m.Catalog.Consumers.GroupsOfTopic(id); len(groups) > 0 {
+		t.Fatalf("the index still has %q", groups)
+	}
+	reload(t, m.Group)
+}

@@ -39,6 +39,12 @@ func (s *State) GroupsOfTopic(topic uint64) []string {
 	return slices.Collect(maps.Keys(s.index.byTopic[topic]))
 }
 
+// ForgetGroups removes all groups with their offsets.
+func (s *State) ForgetGroups() {
+	clear(s.Groups)
+	s.index = newIndex()
+}
+
 // putGroup stores a group that is new and has no offsets, or one whose members have changed.
 func (s *State) putGroup(name string, g *Group) {
 	s.Groups[name] = g

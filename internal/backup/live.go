@@ -209,7 +209,7 @@ func (l *Live) groupLogs(ctx context.Context, group uint32) (logs []Log, err err
 	return logs, nil
 }
 
-func (l *Live) Sources(tp fsm.TP) []int32 { return append([]int32{l.Self}, l.Monitor.Complete(tp)...) }
+func (l *Live) Sources(tp fsm.TP) []int32 { return append([]int32{l.Self}, l.Monitor.Sources(tp)...) }
 
 func (l *Live) Read(ctx context.Context, node int32, tp fsm.TP, from int64) (repair.Stretch, error) {
 	return l.ReadStretch(ctx, node, tp, from)

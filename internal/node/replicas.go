@@ -91,7 +91,7 @@ func (n *Node) copyConfig() repair.CopyConfig {
 // copyPeers implements repair.Peers.
 type copyPeers struct{ n *Node }
 
-func (p copyPeers) Complete(tp fsm.TP) []int32 { return p.n.parts.Monitor.Complete(tp) }
+func (p copyPeers) Sources(tp fsm.TP) []int32 { return p.n.parts.Monitor.Sources(tp) }
 
 func (p copyPeers) Call(ctx context.Context, node int32, method uint8, payload []byte) ([]byte, error) {
 	return p.n.parts.Monitor.Call(ctx, node, method, payload)

@@ -42,7 +42,8 @@ type Announcement struct {
 	Broker        BrokerReport     `json:"broker"`
 	Groups        []GroupReport    `json:"groups"`
 	Recovery      *RecoveryReport  `json:"recovery,omitempty"`
-	Rebuilds      []RebuildStatus  `json:"rebuilds,omitempty"` // capped
+	Rebuilds      []RebuildStatus  `json:"rebuilds,omitempty"`     // capped
+	MissingKeys   MissingKeys      `json:"missing_keys,omitempty"` // read it through KeysMissingOn
 	// ProblemKind and RejectedKinds go with Problem and RejectedPeers. Read them through Reason and Rejection.
 	ProblemKind   finding.Kind           `json:"problem_kind,omitempty"`
 	RejectedKinds map[int32]finding.Kind `json:"stranger_kinds,omitempty"`

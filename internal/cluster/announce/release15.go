@@ -69,6 +69,9 @@ func (old *fieldsOfRelease15) table(rep *GroupReport) replicastate.Table {
 	foreign := old.addNamed(states, rep.Reasons)
 
 	t := replicastate.TableOf(others, states)
+	if others.IsDamaged() { // at least this many exist, so that Table.Damaged is not too low
+		t.Partitions = old.Damaged + t.Count(func(s replicastate.State) bool { return !s.IsDamaged() })
+	}
 	t.Foreign = replicastate.SetOf(foreign...)
 	t.Unserved = replicastate.SetOf(old.Unserved...)
 	t.Creating = old.Creating
@@ -78,15 +81,28 @@ func (old *fieldsOfRelease15) table(rep *GroupReport) replicastate.Table {
 	return t
 }
 
-// unnamedState returns the state of the missing replicas that have no reason. Damaged replicas come first among the reasons.
+// unnamedState returns the state of the missing replicas that have no reason. If some of them must be damaged, all count as such.
 func (old *fieldsOfRelease15) unnamedState(reasons []apply.PartitionStatus) replicastate.State {
 	if len(reasons) < MaxReasons {
 		return replicastate.Behind
 	}
-	if last := reasons[len(reasons)-1].State; last.IsDamaged() && old.Damaged > len(reasons) {
-		return last
+
+	named := 0
+	worst := replicastate.StuckConnecting
+	for i := range reasons {
+		state := reasons[i].State
+		if !state.IsDamaged() {
+			continue
+		}
+		named++
+		if !worst.IsQuarantined() {
+			worst = state
+		}
 	}
-	return replicastate.Unknown
+	if old.Damaged <= named {
+		return replicastate.Unknown
+	}
+	return worst
 }
 
 // addNamed adds the states of the replicas that have a reason, and returns those that another program has written to.
@@ -114,4 +130,14 @@ func (old *fieldsOfRelease15) addNamed(states map[fsm.TP]replicastate.State, rea
 		}
 	}
 	return foreign
+}
+
+// keysMissingInRelease15 reads the capped list of conflicts, which begins with those in which the sender lacks a record.
+func (a *Announcement) keysMissingInRelease15(node int32) (partitions replicastate.Set, maybeAll bool) {
+	if a.Recovery == nil || len(a.Recovery.Scrub.KeyConflicts) == 0 {
+		return nil, false
+	}
+	listed := a.Recovery.Scrub.KeyConflicts
+	isCapped := len(listed) < a.Recovery.Scrub.KeyConflictCount
+	return MissingKeysOf(a.Node, listed)[node], isCapped && node == a.Node && listed[len(listed)-1].MissingLocally
 }

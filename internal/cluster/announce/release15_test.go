@@ -34,7 +34,8 @@ func convert(t *testing.T, from, to any) {
 
 func TestFieldsOfRelease15GrantNoMoreThanTheTable(t *testing.T) {
 	r := rand.New(rand.NewPCG(54, 0))
-	kinds := []replicastate.State{replicastate.Ready, replicastate.Behind, replicastate.Connecting, replicastate.Copying, replicastate.Refused, replicastate.Quarantined}
+	kinds := []replicastate.State{replicastate.Ready, replicastate.Behind, replicastate.Connecting, replicastate.Copying, replicastate.Refused,
+		replicastate.Quarantined, replicastate.StuckConnecting}
 	for range 200 {
 		states := make(map[fsm.TP]replicastate.State)
 		var offline []apply.PartitionStatus
@@ -43,18 +44,28 @@ func TestFieldsOfRelease15GrantNoMoreThanTheTable(t *testing.T) {
 			p := apply.PartitionStatus{TopicID: 1, Partition: n, State: some[r.IntN(len(some))]}
 			states[p.TP()] = p.State
 			if !p.State.IsServed() {
+				if p.State.IsStuck() { // release 1.5.0 only counts these
+					p.State = replicastate.Connecting
+				}
 				offline = append(offline, p)
 			}
 		}
 		sent := replicastate.TableOf(kinds[r.IntN(2)], states)
 		got := throughRelease15(t, GroupReport{Role: "follower", Table: sent, Reasons: WorstReasons(offline)}).Table
+		if got.Damaged() < sent.Damaged() {
+			t.Fatalf("%d replicas are damaged, and %d are read as such", sent.Damaged(), got.Damaged())
+		}
 
+		isExact := len(offline) < MaxReasons && sent.Others == replicastate.Ready && !sent.Any(replicastate.StuckConnecting)
 		for tp, want := range states {
 			is := got.State(tp)
-			if is.IsServed() && !want.IsServed() || is.IsComplete() && !want.IsComplete() || want.IsDamaged() && !is.IsDamaged() {
+			if is.IsServed() && !want.IsServed() || is.IsComplete() && !want.IsComplete() {
 				t.Fatalf("%v is %s, and is read as %s", tp, want, is)
 			}
-			if len(offline) < MaxReasons && sent.Others == replicastate.Ready && is != want {
+			if want.IsDamaged() && !want.IsStuck() && !is.IsDamaged() {
+				t.Fatalf("%v is %s, and is read as %s, which is not damaged", tp, want, is)
+			}
+			if isExact && is != want {
 				t.Fatalf("%v is %s, and is read as %s although nothing is capped", tp, want, is)
 			}
 		}

@@ -32,6 +32,7 @@ func (m *Monitor) ownAnnouncement() *announce.Announcement {
 	if m.cfg.Recovery != nil {
 		r := m.cfg.Recovery()
 		a.Recovery = &r
+		a.MissingKeys = announce.MissingKeysOf(a.Node, r.Scrub.AllKeyConflicts)
 	}
 	a.Findings = m.ownFindings()
 	a.Host, a.RetentionSettings, a.Settings = m.own.host, m.ownRetention(), m.cfg.Settings

@@ -52,7 +52,7 @@ func FuzzAnnouncements(f *testing.F) {
 		clientview.New(clientview.Config{Self: 1, Logger: hclog.NewNullLogger()}, n, c.Monitor, clustertest.NewApplier(n)) // builds a view
 		c.Status()
 		c.Members()
-		c.Complete(fsm.TP{Topic: 3})
+		c.Sources(fsm.TP{Topic: 3})
 		c.OthersDurable(1, 5)
 	})
 }

@@ -23,8 +23,8 @@ func (m *Monitor) groupOf(tp fsm.TP) (group *raftnode.Group) {
 	return m.node.Group(t.Groups[tp.Partition])
 }
 
-// Complete returns the peers that a partition can be copied from. Any goroutine. It implements repair.Peers, with Call.
-func (m *Monitor) Complete(tp fsm.TP) []int32 {
+// Sources returns the peers that a partition can be copied from. Any goroutine. It implements repair.Peers, with Call.
+func (m *Monitor) Sources(tp fsm.TP) []int32 {
 	g := m.groupOf(tp)
 	if g == nil {
 		return nil

@@ -2,6 +2,7 @@ package safety
 
 import (
 	"slices"
+	"sync"
 
 	"lockstep/fsm"
 	"lockstep/internal/cluster/announce"
@@ -78,9 +79,10 @@ func Observe(n *raftnode.Node, announced map[int32]*announce.Announcement, curre
 
 func observeGroups(n *raftnode.Node) []Group {
 	groups := make([]Group, len(n.Groups()))
+	byGroup := sync.OnceValue(func() map[uint32][]Partition { return listPartitions(n) })
 	n.Catalog().Read(func(s *fsm.Group) {
 		for id := range uint32(len(groups)) {
-			groups[id] = Group{OpenPartitions: s.Catalog.OpenPartitions(id), Catalog: catalogOf{n, id}}
+			groups[id] = Group{OpenPartitions: s.Catalog.OpenPartitions(id), Catalog: catalogOf{n, id, byGroup}}
 			if p := s.Catalog.Placements[id]; p != nil {
 				groups[id].Placed = p.Nodes
 			}
@@ -93,6 +95,8 @@ func observeGroups(n *raftnode.Node) []Group {
 type catalogOf struct {
 	node  *raftnode.Node
 	group uint32
+	// byGroup is shared by all Raft groups, so that the catalog is listed at most once.
+	byGroup func() map[uint32][]Partition
 }
 
 func (c catalogOf) Find(tp fsm.TP) (Partition, bool) {
@@ -105,17 +109,18 @@ func (c catalogOf) Find(tp fsm.TP) (Partition, bool) {
 	return partitionOf(t, tp.Partition), true
 }
 
-func (c catalogOf) List() (all []Partition) {
-	c.node.Catalog().Read(func(s *fsm.Group) {
+func (c catalogOf) List() []Partition { return c.byGroup()[c.group] }
+
+func listPartitions(n *raftnode.Node) map[uint32][]Partition {
+	byGroup := make(map[uint32][]Partition)
+	n.Catalog().Read(func(s *fsm.Group) {
 		for _, t := range s.Catalog.Topics {
 			for number, group := range t.OpenGroups() {
-				if group == c.group {
-					all = append(all, partitionOf(t, int32(number)))
-				}
+				byGroup[group] = append(byGroup[group], partitionOf(t, int32(number)))
 			}
 		}
 	})
-	return all
+	return byGroup
 }
 
 func partitionOf(t *fsm.CatalogTopic, number int32) Partition {

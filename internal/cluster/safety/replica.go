@@ -75,14 +75,15 @@ func (g *Group) concerns(tp fsm.TP, state replicastate.State) bool {
 // or a peer.
 func partitionsMissingKeys(c *Cluster, g *Group, id int32) map[fsm.TP]bool {
 	affected := make(map[fsm.TP]bool)
-	for reporter, a := range c.Announced {
-		if a.Recovery == nil || len(a.Recovery.Scrub.KeyConflicts) == 0 {
-			continue
+	for _, a := range c.Announced {
+		partitions, maybeAll := a.KeysMissingOn(id)
+		for tp := range partitions.All() {
+			if _, found := g.Catalog.Find(tp); found {
+				affected[tp] = true
+			}
 		}
-
-		scrub := &a.Recovery.Scrub
-		for _, p := range g.Catalog.List() {
-			if reporter == id && scrub.MissesKeys(p.TP) || scrub.PeerMissesKeys(id, p.TP) {
+		if maybeAll {
+			for _, p := range g.Catalog.List() {
 				affected[p.TP] = true
 			}
 		}

@@ -86,9 +86,10 @@ func state(id int32, s fsm.NodeState) fault { return func(c *Cluster) { c.Nodes[
 func deaf(id int32, to ...int32) fault { return func(c *Cluster) { c.Nodes[id-1].CutOffFrom = to } }
 
 // conflict makes a node report that its keys of the first partition differ from a peer's.
-func conflict(id, peer int32, incompleteReason bool) fault {
+func conflict(id, peer int32, missingLocally bool) fault {
 	return func(c *Cluster) {
-		c.Announced[id].Recovery = &announce.RecoveryReport{Scrub: repair.ScrubStatus{KeyConflicts: []repair.KeyConflict{{TopicID: 7, Node: peer, MissingLocally: incompleteReason}}}}
+		c.Announced[id].FeatureLevel = fsm.FeatureLevel
+		c.Announced[id].MissingKeys = announce.MissingKeysOf(id, []repair.KeyConflict{{TopicID: 7, Node: peer, MissingLocally: missingLocally}})
 	}
 }
 

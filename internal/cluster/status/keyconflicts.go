@@ -28,7 +28,7 @@ func (s *Cluster) addKeyConflicts() {
 // peerReportsMissingKey reports whether the peer in a conflict has announced that it is missing a record of that partition.
 func (s *Cluster) peerReportsMissingKey(c repair.KeyConflict) bool {
 	return s.nodesWhere(func(n *Node) bool {
-		return n.ID == c.Node && n.Recovery != nil && n.Recovery.Scrub.MissesKeys(c.TP())
+		return n.ID == c.Node && n.Recovery != nil && n.Recovery.Scrub.MayMissKeys(c.TP())
 	}) != nil
 }
 

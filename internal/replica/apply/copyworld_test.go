@@ -22,7 +22,7 @@ type twin struct {
 	asked int
 }
 
-func (p *twin) Complete(fsm.TP) []int32 { return []int32{2} }
+func (p *twin) Sources(fsm.TP) []int32 { return []int32{2} }
 
 func (p *twin) Call(_ context.Context, _ int32, _ uint8, payload []byte) ([]byte, error) {
 	req := decodeCopyRequest(payload)

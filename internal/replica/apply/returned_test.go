@@ -35,11 +35,11 @@ func (s *stalledReads) Range(ctx context.Context, topic string, partition int32,
 	return s.weakBroker.Range(ctx, topic, partition, from, to, maxBytes)
 }
 
-func (r *returnWorld) Complete(tp fsm.TP) []int32 {
+func (r *returnWorld) Sources(tp fsm.TP) []int32 {
 	if r.alone.Load() {
 		return nil
 	}
-	return r.twin.Complete(tp)
+	return r.twin.Sources(tp)
 }
 
 func newReturnWorld(t *testing.T, weak ...weakbroker.Weakness) *returnWorld {

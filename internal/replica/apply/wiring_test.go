@@ -147,7 +147,7 @@ func (w *wired) FreeEmptied(ctx context.Context, topic uint64, ends int64, withi
 // nobody is a cluster without other nodes.
 type nobody struct{ repair.Peers }
 
-func (nobody) Complete(fsm.TP) []int32 { return nil }
+func (nobody) Sources(fsm.TP) []int32 { return nil }
 
 // noPeers never copies or compares anything.
 type noPeers struct{ *peerBroker }

@@ -242,7 +242,7 @@ type memPeers struct {
 	peerTrusts map[int32]trustReport
 }
 
-func (p *memPeers) Complete(tp fsm.TP) []int32 {
+func (p *memPeers) Sources(tp fsm.TP) []int32 {
 	if p.wait != nil {
 		p.wait()
 	}

@@ -46,7 +46,7 @@ func (r *copyRun) considerRebuild(ctx context.Context) error {
 	}
 	r.considered = time.Now()
 
-	peers := c.cfg.Peers.Complete(tp)
+	peers := c.cfg.Peers.Sources(tp)
 	if len(peers) == 0 {
 		return nil
 	}

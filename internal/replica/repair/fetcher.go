@@ -21,8 +21,8 @@ import (
 
 // Peers gives a Fetcher access to the other nodes. Any goroutine may call the methods.
 type Peers interface {
-	// Complete returns the nodes that hold all of a partition, best first.
-	Complete(tp fsm.TP) []int32
+	// Sources returns the nodes that a partition may be copied from, best first. See replicastate.Table.MayCopyFrom.
+	Sources(tp fsm.TP) []int32
 	// Call sends a request to a node's Serve and returns the response.
 	Call(ctx context.Context, node int32, method uint8, payload []byte) ([]byte, error)
 }

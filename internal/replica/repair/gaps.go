@@ -94,7 +94,7 @@ func (s *Scrubber) RunGaps(ctx context.Context, c *Fetcher) {
 			if gaps := p.Gaps(); !gaps.Anywhere || gaps.Growing {
 				continue
 			}
-			peers := slices.Sorted(slices.Values(c.cfg.Peers.Complete(p.TP())))
+			peers := slices.Sorted(slices.Values(c.cfg.Peers.Sources(p.TP())))
 			if last := before[p]; time.Since(last.at) < s.cfg.Interval && slices.Equal(last.nodes, peers) {
 				asked[p] = last
 			} else if s.scrubGap(ctx, c, p, peers) {

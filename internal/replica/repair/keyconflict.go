@@ -48,27 +48,23 @@ type Conflicts interface {
 	Delete(...fsm.TP) error
 }
 
-// ListConflicts sets the conflicts of a status. Replicas that are missing a record come first, because they do not count as complete.
+// ListConflicts sets the conflicts of a status. Replicas that are missing a record come first, because they matter most to an operator.
 func (s *ScrubStatus) ListConflicts(conflicts iter.Seq[KeyConflict]) {
-	all := slices.SortedFunc(conflicts, func(a, b KeyConflict) int {
+	s.AllKeyConflicts = slices.SortedFunc(conflicts, func(a, b KeyConflict) int {
 		return cmp.Or(cmp.Compare(codec.Flag(b.MissingLocally), codec.Flag(a.MissingLocally)), a.TP().Compare(b.TP()))
 	})
-	s.KeyConflictCount = len(all)
-	s.KeyConflicts = all[:min(len(all), maxListedConflicts)]
+	s.KeyConflictCount = len(s.AllKeyConflicts)
+	s.KeyConflicts = s.AllKeyConflicts[:min(s.KeyConflictCount, maxListedConflicts)]
 }
 
-// MissesKeys reports whether the broker may be missing a key's last record in the partition. If the list was cut off before the
-// last such conflict, the result is true for every partition.
-func (s *ScrubStatus) MissesKeys(tp fsm.TP) bool {
-	if n := len(s.KeyConflicts); 0 < n && n < s.KeyConflictCount && s.KeyConflicts[n-1].MissingLocally {
+// MayMissKeys reports whether the capped list says, or leaves open, that the broker is missing a key's last record in the partition.
+// It serves to word a finding, and no decision may use it.
+func (s *ScrubStatus) MayMissKeys(tp fsm.TP) bool {
+	listed := len(s.KeyConflicts)
+	if 0 < listed && listed < s.KeyConflictCount && s.KeyConflicts[listed-1].MissingLocally {
 		return true
 	}
 	return slices.ContainsFunc(s.KeyConflicts, func(c KeyConflict) bool { return c.MissingLocally && c.TP() == tp })
-}
-
-// PeerMissesKeys reports whether a listed conflict says that only the given peer is missing a key's last record in the partition.
-func (s *ScrubStatus) PeerMissesKeys(node int32, tp fsm.TP) bool {
-	return slices.ContainsFunc(s.KeyConflicts, func(c KeyConflict) bool { return !c.MissingLocally && c.Node == node && c.TP() == tp })
 }
 
 // Conflict returns the replica's conflict, if it has one.
@@ -140,7 +136,7 @@ func (s *Scrubber) noteConflict(ctx context.Context, c *Fetcher, p ScrubTarget, 
 // goroutine may call it.
 func (f *Fetcher) ResolveAgainstLocal(p ScrubTarget) (quarantined bool) {
 	c, _ := p.Trust().Conflict()
-	serving := f.cfg.Peers.Complete(p.TP())
+	serving := f.cfg.Peers.Sources(p.TP())
 	if !slices.ContainsFunc(c.Nodes, func(node int32) bool { return slices.Contains(serving, node) }) {
 		return false
 	}

@@ -92,7 +92,7 @@ func (f *Fetcher) compareInTurn(ctx context.Context, p Partition, node int32, he
 func (f *Fetcher) ProveKeys(ctx context.Context, p CopyTarget) error {
 	defer f.forgetSalvage(p.TP())
 	for range watch.Retries(ctx, minCopyPause, maxCopyPause) {
-		peers := f.cfg.Peers.Complete(p.TP())
+		peers := f.cfg.Peers.Sources(p.TP())
 		_, lost := f.loss(p.TP())
 		if lost && len(peers) == 0 || f.cfg.Alone != nil && f.cfg.Alone() {
 			f.log.Warn("a copy of a compacted log is served without comparing its keys, because no other node is left",

@@ -376,25 +376,6 @@ func TestCopyIsNotProvedByAPeerThatLags(t *testing.T) {
 	}
 }
 
-func TestConflictsBeyondTheListCountToo(t *testing.T) {
-	var all []KeyConflict
-	for n := range int32(maxListedConflicts + 1) {
-		all = append(all, KeyConflict{Partition: n, MissingLocally: n > 0})
-	}
-
-	var s ScrubStatus
-	s.ListConflicts(slices.Values(all[:maxListedConflicts]))
-	if s.MissesKeys(all[0].TP()) || !s.MissesKeys(all[1].TP()) {
-		t.Errorf("%+v", s)
-	}
-
-	all[0].MissingLocally = true
-	s.ListConflicts(slices.Values(all))
-	if !s.MissesKeys(all[maxListedConflicts].TP()) {
-		t.Errorf("%+v", s)
-	}
-}
-
 func TestOperatorDecidesAConflict(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hole := []int64{onlyValue}

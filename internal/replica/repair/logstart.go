@@ -33,7 +33,7 @@ var errStartsLater = errors.New("another node's log starts earlier")
 
 // anotherStartsBelow reports whether the log of any peer except node starts below offset.
 func (r *copyRun) anotherStartsBelow(ctx context.Context, node int32, offset int64) bool {
-	return slices.ContainsFunc(r.fetcher.cfg.Peers.Complete(r.p.TP()), func(other int32) bool {
+	return slices.ContainsFunc(r.fetcher.cfg.Peers.Sources(r.p.TP()), func(other int32) bool {
 		if other == node || r.failed[other] {
 			return false
 		}

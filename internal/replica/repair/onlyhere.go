@@ -79,7 +79,7 @@ func (f *Fetcher) OnlyHere(ctx context.Context, p KeySource, stale bool) (*Offse
 		return new(Offsets), nil
 	}
 
-	peers := f.peerTrusts(ctx, p.TP(), p.Trust().preferredFirst(f.cfg.Peers.Complete(p.TP())))
+	peers := f.peerTrusts(ctx, p.TP(), p.Trust().preferredFirst(f.cfg.Peers.Sources(p.TP())))
 	if len(peers) == 0 {
 		return nil, errors.New(noCompletePeer)
 	}

@@ -21,7 +21,7 @@ type Stretch struct {
 // ReadComplete calls Read on any other node that has a complete replica, at the rate of copies. Any goroutine may call it.
 func (f *Fetcher) ReadComplete(ctx context.Context, tp fsm.TP, from int64) (got Stretch, err error) {
 	err = errors.New(noCompletePeer)
-	for _, node := range f.cfg.Peers.Complete(tp) {
+	for _, node := range f.cfg.Peers.Sources(tp) {
 		if got, err = f.Read(ctx, node, tp, from, nil); err == nil {
 			return got, f.limiter.take(ctx, int64(len(got.Batches)))
 		}

@@ -87,7 +87,7 @@ func (f *Fetcher) loss(tp fsm.TP) (fsm.Loss, bool) {
 
 // sources returns the nodes to copy from. The survivor of an accepted loss is used only if no peer is complete.
 func (f *Fetcher) sources(tp fsm.TP) []int32 {
-	complete := f.cfg.Peers.Complete(tp)
+	complete := f.cfg.Peers.Sources(tp)
 	if l, accepted := f.loss(tp); len(complete) == 0 && accepted && l.Node != f.cfg.Self {
 		return []int32{l.Node}
 	}
@@ -100,7 +100,7 @@ func (f *Fetcher) Examine(ctx context.Context, p ScrubTarget, cause Cause) {
 	left := Salvage{Kept: -1}
 	began := p.Now()
 	for f.cfg.Loss != nil && watch.Pause(ctx, salvageEvery) {
-		if len(f.cfg.Peers.Complete(p.TP())) > 0 {
+		if len(f.cfg.Peers.Sources(p.TP())) > 0 {
 			f.forgetSalvage(p.TP())
 			continue
 		}
@@ -194,7 +194,7 @@ func (f *Fetcher) decidedEnd(ctx context.Context, p KeySource, end int64) (int64
 func (r *copyRun) fillAcceptedLoss(ctx context.Context) error {
 	c := r.fetcher
 	tp := r.p.TP()
-	if c.cfg.Loss == nil || len(c.cfg.Peers.Complete(tp)) > 0 {
+	if c.cfg.Loss == nil || len(c.cfg.Peers.Sources(tp)) > 0 {
 		c.forgetSalvage(tp)
 		return nil
 	}
@@ -268,7 +268,7 @@ func (f *Fetcher) respondSalvaged(ctx context.Context, req copyRequest, p KeySou
 	}
 	// Only now is the gap certain. A peer that still has these batches in its Raft log would not have asked.
 	if len(a.batches) == 0 && l.From < l.To && s.Resumes < 0 {
-		if len(f.cfg.Peers.Complete(req.tp)) > 0 { // producers may be writing again
+		if len(f.cfg.Peers.Sources(req.tp)) > 0 { // producers may be writing again
 			return copyResponse{status: copyNotReady}, nil
 		}
 		if err := f.cfg.Forget(ctx, l); err != nil {

@@ -332,6 +332,8 @@ type ScrubStatus struct {
 	KeyConflictCount int `json:"key_conflict_count,omitempty"`
 	// KeyConflicts are up to eight compacted partitions whose keys differ from a peer's.
 	KeyConflicts []KeyConflict `json:"key_conflicts,omitempty"`
+	// AllKeyConflicts are known only on the node itself.
+	AllKeyConflicts []KeyConflict `json:"-"`
 }
 
 // Status reports on the scrub. Any goroutine may call it.

@@ -111,7 +111,7 @@ func (s *Scrubber) scrubKeys(ctx context.Context, c *Fetcher, p ScrubTarget, k *
 		k.end = acked
 	}
 
-	peers := slices.Sorted(slices.Values(c.cfg.Peers.Complete(p.TP())))
+	peers := slices.Sorted(slices.Values(c.cfg.Peers.Sources(p.TP())))
 	if time.Since(k.tooFewAt) < s.cfg.Interval && slices.Equal(peers, k.tooFew) {
 		return nil
 	}

@@ -10,7 +10,8 @@
 //	May a consumer read from that follower?      State.IsServed
 //	Does the replica count as complete?          State.IsComplete; package safety adds up the nodes
 //	Is it in the ISR?                            State.IsInSync
-//	May another replica be removed?              Table.ServesAll, together with the broker's index (fitness.Replica.Has)
+//	May another replica be removed?              Table.Offline is 0, together with the broker's index (fitness.Replica.Has);
+//	                                             and that replica is not the last complete one (safety.Report.LastReplica)
 //	May a Raft log rely on that broker's disk?   Table.Damaged is 0, together with the durable index
 //	Should the node lead?                        Table.Damaged, of which fewer is better
 //

@@ -40,9 +40,11 @@ func (s State) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler. A state of a later release is Unknown.
 func (s *State) UnmarshalText(text []byte) error {
-	*s = State(max(slices.Index(names[:], string(text)), int(Unknown)))
+	*s = stateNamed(string(text))
 	return nil
 }
+
+func stateNamed(name string) State { return State(max(slices.Index(names[:], name), int(Unknown))) }
 
 // IsServed reports whether the replica is a correct prefix of the committed log, which its node lets others read.
 func (s State) IsServed() bool { return s == Ready || s == Behind }

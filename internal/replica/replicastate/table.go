@@ -1,6 +1,7 @@
 package replicastate
 
 import (
+	"encoding/json"
 	"iter"
 	"slices"
 
@@ -10,8 +11,8 @@ import (
 // Table is what one node has of each partition of a Raft group. In the zero value every partition is Unknown.
 type Table struct {
 	// Others is the state of every partition that Listed lacks.
-	Others State         `json:"others"`
-	Listed map[State]Set `json:"listed,omitempty"`
+	Others State   `json:"others"`
+	Listed ByState `json:"listed,omitempty"`
 	// Partitions is the number of the Raft group's partitions, as far as the node has applied the log.
 	Partitions int `json:"partitions,omitempty"`
 
@@ -25,6 +26,27 @@ type Table struct {
 	Unserved Set `json:"unserved,omitempty"`
 	// Creating are those of Unserved that have never had a record, and only wait for the broker to create them.
 	Creating Set `json:"creating,omitempty"`
+}
+
+// ByState has the partitions that are in each state.
+type ByState map[State]Set
+
+// UnmarshalJSON implements json.Unmarshaler. It merges the states of later releases, which are all read as Unknown.
+func (b *ByState) UnmarshalJSON(raw []byte) error {
+	var byName map[string]Set
+	if err := json.Unmarshal(raw, &byName); err != nil {
+		return err
+	}
+
+	*b = make(ByState, len(byName))
+	for name, partitions := range byName {
+		s := stateNamed(name)
+		if earlier, found := (*b)[s]; found {
+			partitions = SetOf(slices.AppendSeq(slices.Collect(earlier.All()), partitions.All())...)
+		}
+		(*b)[s] = partitions
+	}
+	return nil
 }
 
 // TableOf returns a table in which the partitions that states lacks are in the state others.
@@ -103,9 +125,6 @@ func (t *Table) MayCopyFrom(tp fsm.TP) bool { return t.State(tp).IsServed() && !
 
 // Offline counts the partitions that are not known to be served.
 func (t *Table) Offline() int { return t.Count(func(s State) bool { return !s.IsServed() }) }
-
-// ServesAll reports whether every partition is known to be served.
-func (t *Table) ServesAll() bool { return t.Offline() == 0 }
 
 // Damaged counts the damaged replicas.
 func (t *Table) Damaged() int { return t.Count(State.IsDamaged) }

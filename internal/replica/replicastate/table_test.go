@@ -56,12 +56,13 @@ func TestNoPartitionIsLeftOut(t *testing.T) {
 
 func TestUnknownGrantsNothing(t *testing.T) {
 	tp := fsm.TP{Topic: 1}
-	for _, raw := range []string{`{}`, `{"others":"a later state"}`, `{"others":"ready","listed":{"a later state":{"1":[0]}}}`} {
+	for _, raw := range []string{`{}`, `{"others":"a later state"}`, `{"others":"ready","listed":{"a later state":{"1":[0]}}}`,
+		`{"others":"ready","listed":{"a later state":{"1":[0]},"another":{"1":[1]}}}`, `{"others":"ready","listed":{"a later state":{"1":[1]},"another":{"1":[0]}}}`} {
 		var table Table
 		if err := json.Unmarshal([]byte(raw), &table); err != nil {
 			t.Fatal(err)
 		}
-		if table.State(tp) != Unknown || table.MayCopyFrom(tp) || table.ServesAll() {
+		if table.State(tp) != Unknown || table.MayCopyFrom(tp) || table.Offline() == 0 {
 			t.Errorf("%s: the partition is %s", raw, table.State(tp))
 		}
 	}

@@ -14,17 +14,25 @@ import (
 // because operators also run lockstep leave before a backup that reads the topics' settings from a broker.
 const takeBackAfter = 10 * time.Minute
 
+// compareEndsEvery paces the search for new records after takeBackAfter, which visits every partition.
+const compareEndsEvery = time.Minute
+
 // handBack is the state after lockstep backup or leave, in which the brokers apply retention. A restart ends it, too.
 type handBack struct {
 	mu      sync.Mutex
 	since   time.Time // zero: the leaders apply retention
 	offsets int64     // sum of the log end offsets at the hand-back
+	looked  time.Time // when that sum was last compared
 }
 
 // end returns retention to the leaders if the cluster is still written to after takeBackAfter, and reports whether it did. h.mu
 // is held.
 func (h *handBack) end(now time.Time, sumOfEnds func() int64) bool {
-	if h.since.IsZero() || now.Sub(h.since) < takeBackAfter || sumOfEnds() == h.offsets {
+	if h.since.IsZero() || now.Sub(h.since) < takeBackAfter || now.Sub(h.looked) < compareEndsEvery {
+		return false
+	}
+	h.looked = now
+	if sumOfEnds() == h.offsets {
 		return false
 	}
 	h.since = time.Time{}

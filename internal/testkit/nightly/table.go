@@ -240,6 +240,7 @@ func slipsSteps() []step {
 	seeds = append(seeds, finds("Recover", "gap-at-once", "log ends"), finds("Recover", "reserved-out-of-range", "reserved offsets"))
 	seeds = append(seeds, step{"slips/recover-transactions", 5 * minute, "", "make slips SEED=$SEED ROUNDS=100 ONLY=RecoverTransactions"})
 	seeds = append(seeds, finds("RecoverTransactions", "marker-before-decision", "offsets of commits"))
+	seeds = append(seeds, step{"slips/many-partitions", 4 * minute, "", "make slips SEED=$SEED ROUNDS=20 ONLY=ManyPartitions"})
 	seeds = append(seeds, step{"slips/ahead", 8 * minute, "", "make slips SEED=$SEED ROUNDS=200 ONLY=AheadOfBrokers"})
 	seeds = append(seeds, finds("AheadOfBrokers", "truncate-certain", "kept records"), finds("AheadOfBrokers", "read-without-waiting", "fresh reads"))
 	seeds = append(seeds, finds("AheadOfBrokers", "former-leader-serves-tail", "fresh reads"))
