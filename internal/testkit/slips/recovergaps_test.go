@@ -48,7 +48,7 @@ func (r *recoveryRound) checkWaitsAt(p partition, offset int64) {
 	began := time.Now()
 	got := r.fetchAt(kafkaPort, p, offset, wait)
 	if got.ErrorCode != 0 || time.Since(began) < wait {
-		r.fail("reserved offsets", "a consumer at offset %d of %v gets error %d after %s", offset, p, got.ErrorCode, time.Since(began))
+		r.failAndGoOn("reserved offsets", "a consumer at offset %d of %v gets error %d after %s", offset, p, got.ErrorCode, time.Since(began))
 	}
 }
 

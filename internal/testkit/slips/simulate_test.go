@@ -161,6 +161,12 @@ func (r *round) fail(check, format string, args ...any) {
 	r.t.Fatalf("SIM_SEED=%d SIM_ROUNDS=1: %s: %s\n%s", r.seed, check, fmt.Sprintf(format, args...), strings.Join(r.story, "\n"))
 }
 
+// failAndGoOn is fail for a check that the round can continue after, so that it does not hide later checks.
+func (r *round) failAndGoOn(check, format string, args ...any) {
+	r.t.Helper()
+	r.t.Errorf("SIM_SEED=%d SIM_ROUNDS=1: %s: %s", r.seed, check, fmt.Sprintf(format, args...))
+}
+
 func (r *round) must(err error) {
 	r.t.Helper()
 	if err != nil {
