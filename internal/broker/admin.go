@@ -28,6 +28,7 @@ type Admin struct {
 	logs   *Reader // its connection carries all reads about topics
 
 	topicReads      topicReads
+	topicWaits      topicWaits
 	changes         *shared[topicChange, changeResults]
 	recordDeletions *shared[partitionOffset, newLogStarts]
 	connections     []*caller
@@ -67,6 +68,7 @@ func NewAdmin(cfg Config) *Admin {
 		producers: newShared(a.logs.caller, producerPartitionsPerRequest, requestProducers),
 		logDirs:   newShared(a.logs.caller, partitionsPerRequest, requestLogDirs),
 	}
+	a.topicWaits = topicWaits{caller: a.logs.caller, wake: make(chan struct{}, 1)}
 	a.changes = newSharedChanges(changes, reuseIfAlive, maxChangeRecords, requestChanges)
 	a.recordDeletions = newSharedChanges(recordDeletions, reuseAndRepeat, deletionsPerRequest, requestRecordDeletions)
 

@@ -1,7 +1,8 @@
 package announce
 
 import (
-	"encoding/json"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 
 	"lockstep/internal/replica/replicastate"
 )
@@ -21,20 +22,20 @@ type wireGroupReport struct {
 	} `json:"pace,omitzero"`
 }
 
-// MarshalJSON implements json.Marshaler.
-func (rep GroupReport) MarshalJSON() ([]byte, error) {
+// MarshalJSONTo implements json.MarshalerTo. Unlike MarshalJSON, it makes no copy of a large table that is then parsed again.
+func (rep GroupReport) MarshalJSONTo(enc *jsontext.Encoder) error {
 	w := wireGroupReport{groupReportFields: groupReportFields(rep), Table: &rep.Table}
 	if rep.forRelease15 {
 		w.fieldsOfRelease15 = rep.asRelease15()
 	}
 	w.Shared.PaceReport, w.Shared.GroupLogReport = rep.Pace, rep.Log
-	return json.Marshal(w)
+	return json.MarshalEncode(enc, w)
 }
 
-// UnmarshalJSON implements json.Unmarshaler.
-func (rep *GroupReport) UnmarshalJSON(raw []byte) error {
+// UnmarshalJSONFrom implements json.UnmarshalerFrom.
+func (rep *GroupReport) UnmarshalJSONFrom(dec *jsontext.Decoder) error {
 	var w wireGroupReport
-	if err := json.Unmarshal(raw, &w); err != nil {
+	if err := json.UnmarshalDecode(dec, &w); err != nil {
 		return err
 	}
 	*rep = GroupReport(w.groupReportFields)

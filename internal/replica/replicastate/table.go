@@ -1,7 +1,8 @@
 package replicastate
 
 import (
-	"encoding/json"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"iter"
 	"slices"
 
@@ -31,10 +32,10 @@ type Table struct {
 // ByState has the partitions that are in each state.
 type ByState map[State]Set
 
-// UnmarshalJSON implements json.Unmarshaler. It merges the states of later releases, which are all read as Unknown.
-func (b *ByState) UnmarshalJSON(raw []byte) error {
+// UnmarshalJSONFrom implements json.UnmarshalerFrom. It merges the states of later releases, which are all read as Unknown.
+func (b *ByState) UnmarshalJSONFrom(dec *jsontext.Decoder) error {
 	var byName map[string]Set
-	if err := json.Unmarshal(raw, &byName); err != nil {
+	if err := json.UnmarshalDecode(dec, &byName); err != nil {
 		return err
 	}
 
@@ -101,17 +102,19 @@ func (t *Table) Select(matches func(State) bool) Set {
 
 // Count returns the number of partitions whose state matches. If Others matches, it counts as at least one partition, because the
 // node may not know all of them.
-func (t *Table) Count(matches func(State) bool) (count int) {
-	listed := 0
-	for s, partitions := range t.Listed {
-		n := partitions.Len()
-		listed += n
-		if matches(s) {
-			count += n
-		}
+func (t *Table) Count(matches func(State) bool) int {
+	if !matches(t.Others) {
+		return t.countListed(matches)
 	}
-	if matches(t.Others) {
-		count += max(t.Partitions-listed, 1)
+	listed := t.countListed(func(State) bool { return true })
+	return t.countListed(matches) + max(t.Partitions-listed, 1)
+}
+
+func (t *Table) countListed(matches func(State) bool) (count int) {
+	for s, partitions := range t.Listed {
+		if matches(s) {
+			count += partitions.Len()
+		}
 	}
 	return count
 }

@@ -1,7 +1,11 @@
-// Package maxprocs sets GOMAXPROCS to 1 while the load is low.
+// Package maxprocs adapts GOMAXPROCS to the load of the process and of its machine.
 //
-// A record passes a dozen goroutines. While a processor is idle, Go wakes a thread at each of those
+// While the load is low, it is 1. A record passes a dozen goroutines. While a processor is idle, Go wakes a thread at each of those
 // steps, which costs more than the step. With GOMAXPROCS at 1 they follow each other on one thread.
+//
+// While other programs keep the machine's cores busy, it is raised. The kernel divides the cores among threads, and a broker that
+// creates many topics has ten busy ones for each core. A garbage collection or a burst of goroutines then occupies the few threads of
+// the default for longer than a Raft leader may be silent, and Go has no priority that would let a heartbeat pass.
 package maxprocs
 
 import (
@@ -23,10 +27,26 @@ const (
 	// One thread is enough again after calmLooks samples in a row below calmCores.
 	calmCores = 0.4
 	calmLooks = 10
-	// A sample delayed this much shows that goroutines are queueing, which on a saturated machine may not show as CPU time.
-	late = 100 * time.Millisecond
-	// So does a queue of this many goroutines. A timer lets the sampling goroutine skip it, but Raft's heartbeats wait in it.
+	// A queue of this many goroutines is not calm either. A timer lets the sampling goroutine skip it, but Raft's heartbeats wait in it.
 	longQueue = 100
+
+	// A sample delayed this much shows that the process waits for a core, which does not show as CPU time.
+	late = 25 * time.Millisecond
+	// So many late samples raise GOMAXPROCS, unless starvedLooks samples without one lie between them. Those end the raise, too. A
+	// single late sample may come from a process that was suspended.
+	lateLooks    = 3
+	starvedLooks = 30
+	// starvedThreads is GOMAXPROCS then, unless the default is higher.
+	starvedThreads = 8
+)
+
+// mode is a setting of GOMAXPROCS.
+type mode int
+
+const (
+	normal mode = iota
+	oneThread
+	starved
 )
 
 // Start adapts GOMAXPROCS until stop is called, which leaves it at its default. A value from the environment is kept.
@@ -42,18 +62,22 @@ func Start() (stop func()) {
 	}
 }
 
-func set(one bool) {
-	if one {
+func set(m mode) {
+	if m == oneThread {
 		runtime.GOMAXPROCS(1)
-	} else {
-		runtime.SetDefaultGOMAXPROCS() // it follows a container's limit
+		return
+	}
+	runtime.SetDefaultGOMAXPROCS() // it follows a container's limit
+	if m == starved && runtime.GOMAXPROCS(0) < starvedThreads {
+		runtime.GOMAXPROCS(starvedThreads)
 	}
 }
 
 // follow calls set only for a change, because that stops all goroutines for a moment.
-func follow(ctx context.Context, used func() time.Duration, queued func() uint64, set func(one bool)) {
-	defer set(false)
-	one, calm := false, 0
+func follow(ctx context.Context, used func() time.Duration, queued func() uint64, set func(mode)) {
+	defer set(normal)
+	var h history
+	current := normal
 	for {
 		began, before := time.Now(), used()
 		if !watch.Pause(ctx, lookEvery) {
@@ -61,18 +85,47 @@ func follow(ctx context.Context, used func() time.Duration, queued func() uint64
 		}
 		took := time.Since(began)
 		cores, limit := float64(used()-before)/float64(took), calmCores
-		if one {
+		if current == oneThread {
 			limit = busyCores
 		}
-		calm = min(calm+1, calmLooks)
-		if cores >= limit || took >= lookEvery+late || queued() >= longQueue {
-			calm = 0
-		}
-		if one != (calm == calmLooks) {
-			one = !one
-			set(one)
+		h.note(took >= lookEvery+late, cores >= limit || queued() >= longQueue)
+		if next := h.mode(); next != current {
+			current = next
+			set(current)
 		}
 	}
+}
+
+// history counts the recent samples.
+type history struct {
+	calm   int // in a row
+	timely int // in a row
+	late   int // since starvedLooks timely ones in a row
+}
+
+func (h *history) note(isLate, isBusy bool) {
+	h.calm++
+	h.timely++
+	if isLate {
+		h.late++
+		h.timely = 0
+	}
+	if isLate || isBusy {
+		h.calm = 0
+	}
+	if h.timely >= starvedLooks {
+		h.late = 0
+	}
+}
+
+func (h *history) mode() mode {
+	switch {
+	case h.late >= lateLooks:
+		return starved
+	case h.calm >= calmLooks:
+		return oneThread
+	}
+	return normal
 }
 
 // runnable returns how many goroutines wait for a processor.

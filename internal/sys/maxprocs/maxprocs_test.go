@@ -20,6 +20,8 @@ const (
 	queueing = -2 // it finds many goroutines that wait for a processor
 )
 
+var modeNames = map[mode]string{normal: "normal", oneThread: "one", starved: "starved"}
+
 // changesFor returns the calls of set, for the cores that are used between two looks.
 func changesFor(t *testing.T, loads []float64) (changes []string) {
 	t.Helper()
@@ -44,7 +46,7 @@ func changesFor(t *testing.T, loads []float64) (changes []string) {
 				return longQueue
 			}
 			return longQueue - 1
-		}, func(one bool) { changes = append(changes, fmt.Sprint(calls/2, " ", one)) })
+		}, func(m mode) { changes = append(changes, fmt.Sprint(calls/2, " ", modeNames[m])) })
 	})
 	return changes[:len(changes)-1]
 }
@@ -55,12 +57,14 @@ func TestFollowsTheLoad(t *testing.T) {
 		loads []float64
 		want  string
 	}{
-		"calm":              {slices.Concat(calm, calm), "[10 true]"},
-		"a burst":           {slices.Concat(calm, []float64{0.9}, calm), "[10 true 11 false 21 true]"},
-		"a stall":           {slices.Concat(calm, []float64{stalled}), "[10 true 11 false]"},
-		"a long queue":      {slices.Concat(calm, []float64{queueing}, calm), "[10 true 11 false 21 true]"},
+		"calm":              {slices.Concat(calm, calm), "[10 one]"},
+		"a burst":           {slices.Concat(calm, []float64{0.9}, calm), "[10 one 11 normal 21 one]"},
+		"a stall":           {slices.Concat(calm, []float64{stalled}), "[10 one 11 normal]"},
+		"starved":           {slices.Concat([]float64{stalled, 0.1, stalled, 0.9, stalled}, calm, calm, calm), "[5 starved 35 one]"},
+		"rare stalls":       {slices.Repeat(slices.Concat([]float64{stalled}, between, between), lateLooks), "[]"},
+		"a long queue":      {slices.Concat(calm, []float64{queueing}, calm), "[10 one 11 normal 21 one]"},
 		"not calm for long": {slices.Concat(calm[1:], []float64{2}, calm[1:]), "[]"},
-		"between the two":   {slices.Concat(between, calm, between), "[30 true]"},
+		"between the two":   {slices.Concat(between, calm, between), "[30 one]"},
 	} {
 		if got := fmt.Sprint(changesFor(t, c.loads)); got != c.want {
 			t.Errorf("%s: %s, want %s", name, got, c.want)
@@ -83,6 +87,17 @@ func TestStartSetsTheRuntime(t *testing.T) {
 		if got := runtime.GOMAXPROCS(0); got != all {
 			t.Errorf("after the end: %d, want %d", got, all)
 		}
+	}
+}
+
+func TestStarvedProcessGetsMoreThreads(t *testing.T) {
+	defer runtime.SetDefaultGOMAXPROCS()
+	set(normal)
+	want := max(runtime.GOMAXPROCS(0), starvedThreads)
+	set(oneThread)
+	set(starved)
+	if got := runtime.GOMAXPROCS(0); got != want {
+		t.Errorf("GOMAXPROCS is %d, want %d", got, want)
 	}
 }
 
