@@ -9,16 +9,19 @@ import (
 	"golang.org/x/time/rate"
 
 	"lockstep/internal/cluster/announce"
+	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/sys/watch"
 	"lockstep/transport"
 )
 
 // An announcement about changed partitions has a cost, which grows with the partitions that it lists. A few changes are thus
-// announced at once, and those of hundreds of partitions share eight announcements a second.
+// announced at once, and those of hundreds of partitions share eight announcements a second. From a thousand on, the regular
+// announcements suffice.
 const (
 	costPerSecond = 800
 	leastCost     = 4
 	highestCost   = 100
+	regularFrom   = 1000
 )
 
 // announceLoop announces this node to the others at every change, and regularly.
@@ -48,7 +51,8 @@ func (m *Monitor) notePartitions() { watch.Signal(m.own.partitionsDue) }
 func (m *Monitor) announcePartitions(ctx context.Context) {
 	pace := rate.NewLimiter(costPerSecond, 2*highestCost)
 	for range watch.Each(ctx, m.own.partitionsDue) {
-		if pace.WaitN(ctx, costOf(m.Announcements()[m.cfg.Self])) == nil {
+		cost := costOf(m.Announcements()[m.cfg.Self])
+		if cost < regularFrom && pace.WaitN(ctx, min(cost, highestCost)) == nil {
 			m.Announce()
 		}
 	}
@@ -61,9 +65,10 @@ func costOf(last *announce.Announcement) int {
 		return cost
 	}
 	for i := range last.Groups {
-		cost += len(last.Groups[i].Reasons) + last.Groups[i].Table.Unserved.Len()
+		g := &last.Groups[i]
+		cost += len(g.Reasons) + g.Table.Unserved.Len() + g.Table.Listed[replicastate.New].Len()
 	}
-	return min(cost, highestCost)
+	return cost
 }
 
 // sendAnnouncement stores this node's announcement and passes it to the senders.

@@ -39,7 +39,7 @@ func TestWhenAReplicaIsStuck(t *testing.T) {
 		if got := table.State(p.TP()); got != c.want {
 			t.Errorf("%+v: it is %s", c, got)
 		}
-		if got := firstStuck(st.Offline, b); (got == "orders/0: "+c.reason) != (c.want.IsStuck() && c.reason != "") {
+		if got := firstStuck(st, b); (got == "orders/0: "+c.reason) != (c.want.IsStuck() && c.reason != "") {
 			t.Errorf("%+v: status names %q", c, got)
 		}
 	}
@@ -52,6 +52,18 @@ func TestOnlyFaultsAreKnownOfABrokerThatIsDown(t *testing.T) {
 	for topic, want := range map[uint64]replicastate.State{1: replicastate.Unknown, 2: replicastate.Quarantined, 3: replicastate.Unknown} {
 		if got := table.State(fsm.TP{Topic: topic}); got != want {
 			t.Errorf("topic %d is %s, want %s", topic, got, want)
+		}
+	}
+}
+
+func TestTopicThatWaitsForItsTurnIsNotStuck(t *testing.T) {
+	longAgo := time.Now().Add(-2 * maxCreating)
+	b := announce.BrokerReport{Up: true, Since: longAgo}
+	waiting := apply.PartitionStatus{TopicID: 1, State: replicastate.Opening, Since: longAgo}
+	for lastCreated, want := range map[time.Time]bool{{}: true, longAgo: true, time.Now(): false} {
+		table := tableOf(&apply.GroupStatus{HasLanes: true, Offline: []apply.PartitionStatus{waiting}, LastCreated: lastCreated}, 0, b)
+		if got := table.State(waiting.TP()); got.IsStuck() != want {
+			t.Errorf("the last topic was created at %s, and the partition is %s", lastCreated, got)
 		}
 	}
 }

@@ -60,6 +60,7 @@ type GroupStatus struct {
 	DurableIndex    uint64 // the broker has every entry up to it on disk; 0 while a partition is quarantined
 	Spool           *SpoolStatus
 	Backlogs        map[fsm.TP]Backlog
+	LastCreated     time.Time // when the broker last created a topic, of any Raft group
 
 	// HasLanes is false while the feeder has dropped its lanes, or has yet to load them from the checkpoint.
 	HasLanes  bool
@@ -102,7 +103,9 @@ func (a *Applier) Status(group uint32) GroupStatus {
 	if f == nil {
 		return GroupStatus{}
 	}
-	return f.status()
+	s := f.status()
+	s.LastCreated = a.topics.LastCreated()
+	return s
 }
 
 func (f *feeder) status() GroupStatus {

@@ -27,17 +27,10 @@ const (
 	// One thread is enough again after calmLooks samples in a row below calmCores.
 	calmCores = 0.4
 	calmLooks = 10
-	// A queue of this many goroutines is not calm either. A timer lets the sampling goroutine skip it, but Raft's heartbeats wait in it.
+	// A sample delayed this much shows that goroutines are queueing, which on a saturated machine may not show as CPU time.
+	late = 100 * time.Millisecond
+	// So does a queue of this many goroutines. A timer lets the sampling goroutine skip it, but Raft's heartbeats wait in it.
 	longQueue = 100
-
-	// A sample delayed this much shows that the process waits for a core, which does not show as CPU time.
-	late = 25 * time.Millisecond
-	// So many late samples raise GOMAXPROCS, unless starvedLooks samples without one lie between them. Those end the raise, too. A
-	// single late sample may come from a process that was suspended.
-	lateLooks    = 3
-	starvedLooks = 30
-	// starvedThreads is GOMAXPROCS then, unless the default is higher.
-	starvedThreads = 8
 )
 
 // mode is a setting of GOMAXPROCS.
@@ -54,7 +47,7 @@ func Start() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	if os.Getenv("GOMAXPROCS") == "" {
-		wg.Go(func() { follow(ctx, usedCPU, runnable, set) })
+		wg.Go(func() { follow(ctx, usedCPU, runnable, (&starvation{read: threadTimes}).look, set) })
 	}
 	return func() {
 		cancel()
@@ -74,10 +67,9 @@ func set(m mode) {
 }
 
 // follow calls set only for a change, because that stops all goroutines for a moment.
-func follow(ctx context.Context, used func() time.Duration, queued func() uint64, set func(mode)) {
+func follow(ctx context.Context, used func() time.Duration, queued func() uint64, isStarved func(cores float64) bool, set func(mode)) {
 	defer set(normal)
-	var h history
-	current := normal
+	current, calm := normal, 0
 	for {
 		began, before := time.Now(), used()
 		if !watch.Pause(ctx, lookEvery) {
@@ -88,44 +80,22 @@ func follow(ctx context.Context, used func() time.Duration, queued func() uint64
 		if current == oneThread {
 			limit = busyCores
 		}
-		h.note(took >= lookEvery+late, cores >= limit || queued() >= longQueue)
-		if next := h.mode(); next != current {
+		calm = min(calm+1, calmLooks)
+		if cores >= limit || took >= lookEvery+late || queued() >= longQueue {
+			calm = 0
+		}
+
+		next := normal
+		if isStarved(cores) {
+			next, calm = starved, 0
+		} else if calm == calmLooks {
+			next = oneThread
+		}
+		if next != current {
 			current = next
 			set(current)
 		}
 	}
-}
-
-// history counts the recent samples.
-type history struct {
-	calm   int // in a row
-	timely int // in a row
-	late   int // since starvedLooks timely ones in a row
-}
-
-func (h *history) note(isLate, isBusy bool) {
-	h.calm++
-	h.timely++
-	if isLate {
-		h.late++
-		h.timely = 0
-	}
-	if isLate || isBusy {
-		h.calm = 0
-	}
-	if h.timely >= starvedLooks {
-		h.late = 0
-	}
-}
-
-func (h *history) mode() mode {
-	switch {
-	case h.late >= lateLooks:
-		return starved
-	case h.calm >= calmLooks:
-		return oneThread
-	}
-	return normal
 }
 
 // runnable returns how many goroutines wait for a processor.

@@ -18,6 +18,7 @@ import (
 const (
 	stalled  = -1 // the look comes late
 	queueing = -2 // it finds many goroutines that wait for a processor
+	starving = -3 // the threads wait for a core
 )
 
 var modeNames = map[mode]string{normal: "normal", oneThread: "one", starved: "starved"}
@@ -46,6 +47,8 @@ func changesFor(t *testing.T, loads []float64) (changes []string) {
 				return longQueue
 			}
 			return longQueue - 1
+		}, func(float64) bool {
+			return calls/2 <= len(loads) && loads[calls/2-1] == starving
 		}, func(m mode) { changes = append(changes, fmt.Sprint(calls/2, " ", modeNames[m])) })
 	})
 	return changes[:len(changes)-1]
@@ -60,8 +63,7 @@ func TestFollowsTheLoad(t *testing.T) {
 		"calm":              {slices.Concat(calm, calm), "[10 one]"},
 		"a burst":           {slices.Concat(calm, []float64{0.9}, calm), "[10 one 11 normal 21 one]"},
 		"a stall":           {slices.Concat(calm, []float64{stalled}), "[10 one 11 normal]"},
-		"starved":           {slices.Concat([]float64{stalled, 0.1, stalled, 0.9, stalled}, calm, calm, calm), "[5 starved 35 one]"},
-		"rare stalls":       {slices.Repeat(slices.Concat([]float64{stalled}, between, between), lateLooks), "[]"},
+		"starved":           {slices.Concat(calm, []float64{starving, starving}, calm), "[10 one 11 starved 13 normal 22 one]"},
 		"a long queue":      {slices.Concat(calm, []float64{queueing}, calm), "[10 one 11 normal 21 one]"},
 		"not calm for long": {slices.Concat(calm[1:], []float64{2}, calm[1:]), "[]"},
 		"between the two":   {slices.Concat(between, calm, between), "[30 one]"},

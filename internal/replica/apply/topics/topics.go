@@ -69,7 +69,7 @@ type Keeper struct {
 	segments *staging.Area
 	log      hclog.Logger
 	wg       sync.WaitGroup
-	changing *semaphore.Weighted // see changesAtOnce
+	changing changeTurns
 
 	self int32
 
@@ -92,7 +92,8 @@ type Keeper struct {
 
 // New returns a keeper that has no topics until Open.
 func New(cfg Config) *Keeper {
-	return &Keeper{broker: cfg.Broker, segments: cfg.Segments, log: cfg.Logger, self: cfg.Self, changing: semaphore.NewWeighted(changesAtOnce),
+	return &Keeper{broker: cfg.Broker, segments: cfg.Segments, log: cfg.Logger, self: cfg.Self,
+		changing: changeTurns{Weighted: semaphore.NewWeighted(changesAtOnce)},
 		bound:    storedBindings{notesOf: cfg.Notes},
 		defaults: brokerDefaults{awaited: cfg.AwaitDefaults},
 		permits:  make(map[uint64]*topicPermits), catalog: newCatalogProgress(), closed: make(map[uint64]bool),
@@ -264,10 +265,6 @@ func (k *Keeper) extend(ctx context.Context, info broker.TopicInfo, want *fsm.Op
 	return nil
 }
 
-// changesAtOnce is how many topics are created or deleted at the same time. They poll the broker at the same moments, so thousands of
-// them would delay Raft's heartbeats on a busy machine. A topic takes its turn after the lock of its name.
-const changesAtOnce = 256
-
 // createGrace is how long a creation continues after its caller has given up. Deleting a topic cancels the lane that creates it,
 // and the broker creates it all the same. Without its id in a binding, nothing would delete it.
 const createGrace = 10 * time.Second
@@ -297,6 +294,7 @@ func (k *Keeper) create(ctx context.Context, id uint64, want *fsm.Open) error {
 	if err != nil {
 		return fmt.Errorf("create the topic: %w", err)
 	}
+	k.changing.noteCreation()
 	failpoint.Hit(failpoint.TopicCreateAfter)
 	if err := k.bind(id, Binding{Name: want.Name, UUID: info.UUID, HasCleanupPolicy: setsCleanupPolicy(config), Revision: want.Revision}); err != nil {
 		return err
