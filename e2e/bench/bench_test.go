@@ -36,7 +36,7 @@ func TestBench(t *testing.T) {
 	for _, row := range of(report.Idle) {
 		b.idle(row)
 	}
-	loads := of(report.Throughput, report.PerfTest, report.Consume, report.Latency, report.SlowFollower, report.Transactions, report.Accept, report.QueueDrain)
+	loads := report.Keep(b.rows, report.Row.NeedsWarmJVMs)
 	b.warmUp(append(loads, of(report.CatchUp, report.TransactionsCatchUp, report.Refill, report.Restore)...))
 	b.alternate(report.Keep(loads, func(r report.Row) bool { return !r.TLS && r.Apart == 0 }))
 	b.withTLS(report.Keep(loads, func(r report.Row) bool { return r.TLS && r.Apart == 0 }))
@@ -80,6 +80,8 @@ type bench struct {
 	dir       string           // of the samples
 	sides     map[string]*side // those that were started
 	counter   *requestCounter
+	java      *javaProducer // nil until a row needs it
+	warm      *warmSamples
 	topics    int
 	peerPorts map[int]int // where the native brokers listen for each other
 	profiles  string      // how the profiles of the next sample are named; empty: there are none
@@ -92,7 +94,7 @@ func newBench(t *testing.T) *bench {
 	if os.Getenv("BENCH_OLD") != "" {
 		rounds, span = 12, 1
 	}
-	b := &bench{t: t, begin: time.Now(), sides: map[string]*side{}, peerPorts: map[int]int{},
+	b := &bench{t: t, begin: time.Now(), sides: map[string]*side{}, peerPorts: map[int]int{}, warm: newWarmSamples(time.Minute),
 		run: &report.Run{Commit: commitHere(), Older: os.Getenv("BENCH_OLD"), Machine: machine(harness.Kafka(t)),
 			Rounds: harness.EnvInt(t, "BENCH_ROUNDS", rounds), Span: harness.EnvInt(t, "BENCH_SECONDS", span)}}
 	b.span = time.Duration(b.run.Span) * time.Second
@@ -126,7 +128,7 @@ func (b *bench) sidesOf(rows ...report.Row) []string {
 // warmUp lets every broker's JVM compile what the rows need: a cold broker takes a quarter of what
 // it takes later. Without BENCH_WARM it goes on until the compilers rest.
 func (b *bench) warmUp(rows []report.Row) {
-	const turn, restingCores, patience = 4 * time.Second, 0.1, 3 * time.Minute
+	const turn, patience = 4 * time.Second, 3 * time.Minute
 	fixed := time.Duration(harness.EnvInt(b.t, "BENCH_WARM", 0)) * time.Second
 	keys := b.sidesOf(rows...)
 	for _, key := range keys {
@@ -142,7 +144,7 @@ func (b *bench) warmUp(rows []report.Row) {
 		for {
 			cores := b.warmOnce(s, loads, cmp.Or(fixed/time.Duration(len(loads)), turn))
 			b.logf("%s warms up: its compilers take %.2f cores", s.What, cores)
-			if fixed > 0 || cores < restingCores || time.Since(begin) > patience {
+			if fixed > 0 || cores < report.RestingCompilers || time.Since(begin) > patience {
 				break
 			}
 		}
@@ -214,8 +216,10 @@ func (b *bench) alternate(rows []report.Row) {
 	}
 	measure := map[report.Kind]func(*side, report.Row) report.Sample{report.Throughput: b.throughput,
 		report.PerfTest: b.perfTest, report.Consume: b.consume, report.Latency: b.latency, report.SlowFollower: b.latency,
-		report.Transactions: b.transactions, report.Accept: b.accept, report.QueueDrain: b.drain}
-	b.takeTurns(rows, func(s *side, row report.Row) report.Sample { return measure[row.Kind](s, row) })
+		report.Transactions: b.transactions, report.Accept: b.accept, report.QueueDrain: b.drain, report.JavaProducer: b.javaThroughput}
+	b.takeTurns(rows, func(s *side, row report.Row) report.Sample {
+		return b.warm.take(row.ID, s, func() report.Sample { return measure[row.Kind](s, row) })
+	})
 }
 
 // takeTurns gives each side a turn with all rows in each round. No side always begins.

@@ -60,6 +60,10 @@ type featureBench struct {
 func newFeatureBench(t *testing.T) *featureBench {
 	f := &featureBench{bench: &bench{t: t, begin: time.Now(), sides: map[string]*side{}, run: &report.Run{}, span: 2 * time.Second}}
 	f.results.Large = os.Getenv("BENCH_LARGE") != ""
+	f.warm = newWarmSamples(10 * time.Second)
+	if f.results.Large { // it has no ratios
+		f.warm = newWarmSamples(0)
+	}
 	only := harness.EnvOr("BENCH_ONLY", report.Lockstep+report.Native)
 	if only != report.Lockstep && only != report.Lockstep+report.Native {
 		t.Fatalf("ONLY=%s: use b for Lockstep alone, or leave it out", only)

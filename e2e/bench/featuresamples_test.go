@@ -42,7 +42,9 @@ func (f *featureBench) measure(result *features.Result) {
 // prepare returns a function that takes a side's samples of one round.
 func (f *featureBench) prepare(s *featureSide, row features.Row) func() []report.Sample {
 	if row.Kind == features.Delivery {
-		return func() []report.Sample { return []report.Sample{f.deliver(s, row)} }
+		return func() []report.Sample {
+			return []report.Sample{f.warm.take(row.ID(), s.side, func() report.Sample { return f.deliver(s, row) })}
+		}
 	}
 
 	session := features.NewSession(f.t, s.cluster)
@@ -51,12 +53,19 @@ func (f *featureBench) prepare(s *featureSide, row features.Row) func() []report
 		op.Timed() // opens connections, and finds leaders and coordinators
 	}
 
+	warmSample := func() report.Sample {
+		return f.warm.take(row.ID(), s.side, func() report.Sample { return f.sample(s, row, op) })
+	}
+	if !row.HasRatio() {
+		warmSample = func() report.Sample { return f.sample(s, row, op) }
+	}
+
 	profiled := false
 	return func() []report.Sample {
-		samples := []report.Sample{f.sample(s, row, op)}
+		samples := []report.Sample{warmSample()}
 		// A single short operation scatters most, and its time depends on the node that gets it.
 		for !op.Repeats() && row.Kind < features.Command && (row.Size == 1 || row.Kind == features.Beside) && len(samples) < 3 {
-			samples = append(samples, f.sample(s, row, op))
+			samples = append(samples, warmSample())
 		}
 
 		if s == f.lockstep {
@@ -86,20 +95,23 @@ func (f *featureBench) sample(s *featureSide, row features.Row, op features.Oper
 	cpu := s.cpuWithoutCompilers()
 
 	var times harness.Latencies
-	for begin := time.Now(); times.Count() == 0 || op.Repeats() && time.Since(begin) < repeatSpan; {
+	compiled, begin := f.allCompilerSeconds(), time.Now()
+	for times.Count() == 0 || op.Repeats() && time.Since(begin) < repeatSpan {
 		start := time.Now()
 		op.Timed()
 		times.Add(time.Since(start))
 	}
+	compilers := (f.allCompilerSeconds() - compiled) / time.Since(begin).Seconds()
 	settle()
 
 	cpu = s.cpuWithoutCompilers() - cpu
 	counted := growth(counters, m.readCounters())
 	operations := float64(times.Count())
 	sample := report.Sample{
-		features.Time:     times.At(0.5),
-		features.CPU:      1000 * max(cpu, 0) / operations,
-		features.Requests: counted[report.BrokerRequests] / operations,
+		features.Time:          times.At(0.5),
+		report.AllCompilersCPU: compilers,
+		features.CPU:           1000 * max(cpu, 0) / operations,
+		features.Requests:      counted[report.BrokerRequests] / operations,
 	}
 	if s.Cluster != nil {
 		sample[features.Entries] = counted["lockstep_raft_last_index"] / float64(len(s.nodes())) / operations
@@ -148,9 +160,10 @@ func (f *featureBench) deliver(s *featureSide, row features.Row) report.Sample {
 
 	records := measured[report.Records]
 	sample := report.Sample{
-		features.Time:     measured[report.Delivery],
-		features.CPU:      1000 * (measured[report.ProxyCPU] + measured[report.BrokerCPU] - measured[report.CompilerCPU]) / records,
-		features.Requests: measured[report.BrokerRequests] / records,
+		features.Time:          measured[report.Delivery],
+		report.AllCompilersCPU: measured[report.AllCompilersCPU],
+		features.CPU:           1000 * (measured[report.ProxyCPU] + measured[report.BrokerCPU] - measured[report.CompilerCPU]) / records,
+		features.Requests:      measured[report.BrokerRequests] / records,
 	}
 	if s.Cluster != nil {
 		sample[features.Entries] = measured[report.RaftEntries] / records

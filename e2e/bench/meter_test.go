@@ -63,6 +63,7 @@ func (m *meter) stop(records int64, size int) (s report.Sample, seconds float64)
 		s[figure] = used / seconds
 	}
 	s[report.CompilerCPU] = max(counted[report.CompilerCPU], 0) / seconds // a compiler's thread may end
+	s[report.AllCompilersCPU] = max(counted[report.AllCompilersCPU], 0) / seconds
 	s[report.BrokerRequests] = counted[report.BrokerRequests] / seconds
 	s.Set(report.Written, counted[report.Written]/bytes)
 	s.Set(report.NodeCost, 1000*(cpu[report.ProxyCPU]+cpu[report.BrokerCPU])/machines/mib)
@@ -91,11 +92,12 @@ func growth(before, after map[string]float64) map[string]float64 {
 	return after
 }
 
-// readCPU returns seconds. The client is this process, and the tools that it has waited for.
+// readCPU returns seconds. The client is this process, the Java producer, and the tools that it has waited for.
 func (m *meter) readCPU() map[string]float64 {
 	cpu := map[string]float64{report.ProxyCPU: cpuOf(m.side.proxies()), report.BrokerCPU: cpuOf(m.side.jvms()), report.MachineCPU: busySeconds()}
 	own := append(m.side.proxies(), m.side.jvms()...)
 	cpu[report.RestingCPU] = cpuOf(slices.DeleteFunc(m.b.servers(), func(p *harness.Process) bool { return slices.Contains(own, p) }))
+	cpu[report.ClientCPU] = cpuOf(m.b.clientJVMs())
 	for _, who := range []int{syscall.RUSAGE_SELF, syscall.RUSAGE_CHILDREN} {
 		var u syscall.Rusage
 		m.b.must(syscall.Getrusage(who, &u))
@@ -110,7 +112,7 @@ func (m *meter) readCounters() map[string]float64 {
 	requests, err := m.b.counter.count(jvms)
 	m.b.must(err)
 	counters := map[string]float64{report.BrokerRequests: requests, report.CompilerCPU: compilerSeconds(jvms),
-		report.Written: harness.Used(append(jvms, m.side.proxies()...)).Written}
+		report.AllCompilersCPU: m.b.allCompilerSeconds(), report.Written: harness.Used(append(jvms, m.side.proxies()...)).Written}
 	for _, n := range m.side.nodes() {
 		text, err := get(m.b.t.Context(), n, "/metrics")
 		m.b.must(err)

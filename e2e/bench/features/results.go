@@ -97,7 +97,17 @@ func (r *Run) Page() string {
 	}
 	return fmt.Sprintf("# Features beside a native cluster\n\n`make bench-features` writes this page, and the [README](README.md) explains it. %s\n\n"+
 		"%s A figure after a slash is the native cluster's.\n\n%s\n%s\n\n## Costs that grow faster than the input\n\n%s",
-		r.Conditions, costs, r.table(), r.summary(), r.growth())
+		r.Conditions+report.ColdNotice(r.coldRows()), costs, r.table(), r.summary(), r.growth())
+}
+
+// coldRows returns the ids of the rows whose ratio rests on samples with a busy compiler.
+func (r *Run) coldRows() (ids []string) {
+	for _, x := range r.byFeature() {
+		if x.HasRatio() && (report.IsCold(x.Lockstep) || report.IsCold(x.Native)) {
+			ids = append(ids, x.ID())
+		}
+	}
+	return ids
 }
 
 // byFeature returns the rows of the table, with each feature's sizes together.

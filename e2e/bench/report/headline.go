@@ -3,7 +3,7 @@ package report
 // headlines are the figures that the manual shows, each as a row's id and one of its figures. They answer an
 // evaluator's first questions. The page beside the benchmark has all others.
 var headlines = [][2]string{
-	{FirstRow, MiB}, {"perf-test", MiB}, {largeRow, MiB}, {"transactions", MiB}, {"consume", MiB},
+	{FirstRow, MiB}, {"perf-test", MiB}, {"java-zstd", MiB}, {largeRow, MiB}, {"transactions", MiB}, {"consume", MiB},
 	{"latency200", P50}, {"latency", P50}, {"latency", P99}, {"apart200", P50},
 	{"consumed200", P50}, {"consumed200", Delivery}, {"consumed1000", Delivery}, {"queue-accept", P50},
 	{"kill", Wait}, {"refill", MiB},

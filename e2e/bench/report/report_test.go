@@ -166,7 +166,7 @@ func TestSelect(t *testing.T) {
 		return ids
 	}
 	for pattern, want := range map[string][]string{"idle": {"idle"}, "window.*|large": {FirstRow, smallestRow, largeRow},
-		"large|large-48": {largeRow, "large-48"}, "1 KiB": {"perf-test", largeRow, "transactions"}} {
+		"large|large-48": {largeRow, "large-48"}, "1 KiB": {"perf-test", "java-lz4", "java-zstd", largeRow, "transactions"}} {
 		if got := ids(pattern); !slices.Equal(got, want) {
 			t.Errorf("%q selects %v, want %v", pattern, got, want)
 		}

@@ -31,6 +31,7 @@ type Kind int
 const (
 	Throughput Kind = iota
 	PerfTest
+	JavaProducer
 	Consume
 	Latency
 	SlowFollower
@@ -143,6 +144,13 @@ func throughputRows() []Row {
 	perf := row("perf-test", "Throughput of Kafka's `producer-perf-test`: 1 KiB records, default settings", "producer-perf-test, 1 KiB", 1,
 		Load{Partitions: 6, Record: 1024})
 	perf.Kind = PerfTest
+	java := func(codec string) Row {
+		title := "Throughput of a Java producer with " + codec + ": 1 KiB records of JSON, default settings"
+		r := row("java-"+codec, title, "Java producer, "+codec, 2, Load{Partitions: 6, Record: 1024, Codec: codec})
+		r.Kind = JavaProducer
+		r.Sides = "abco"
+		return r
+	}
 	large := row(largeRow, "Throughput of large batches: 8 producers, 1 KiB records, 2,048 in flight each", "large batches", 0.8, LargeLoad)
 	large.Lines = append(large.Lines,
 		Line{Title: "p99 latency of large batches at full throughput", Short: "large batches, p99",
@@ -153,6 +161,8 @@ func throughputRows() []Row {
 		row("partitions48", "Throughput of small batches in 48 partitions", "small batches, 48 partitions", 1.5, wide),
 		row("snappy", "Throughput of small batches with snappy", "small batches, snappy", 1.2, snappy),
 		perf,
+		java("lz4"),
+		java("zstd"),
 		large,
 		extra("large-one", 1, 1, 1024, ""),
 		extra("large-100b", 6, 1, 100, ""),

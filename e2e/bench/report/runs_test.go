@@ -2,6 +2,7 @@ package report
 
 import (
 	"reflect"
+	"strings"
 	"testing"
 )
 
@@ -79,4 +80,19 @@ func TestLatencyIsNotInTheMedianOverFlushed(t *testing.T) {
 	r.Add(largeRow, Flushed, Sample{MiB: 1, P99: 9})
 	hasLines(t, r.Goals(),
 		"| median over flushed | Median of the producers' throughput rows (ratio: to the flushed native cluster) | ≥ 2 | yes |")
+}
+
+func TestColdRowsAreNamed(t *testing.T) {
+	warm, cold := Sample{MiB: 1, AllCompilersCPU: RestingCompilers / 2}, Sample{MiB: 1, AllCompilersCPU: RestingCompilers}
+	r := &Run{}
+	for _, s := range []Sample{warm, warm, cold} {
+		r.Add(FirstRow, Lockstep, s)
+	}
+	for _, s := range []Sample{warm, cold, cold} {
+		r.Add(largeRow, Native, s)
+		r.Add("refill", Native, s)
+	}
+	if got := r.Headlines(); !strings.Contains(got, "uncertain: `large`.") {
+		t.Errorf("only the row large should be named:\n%s", got)
+	}
 }

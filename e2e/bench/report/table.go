@@ -24,7 +24,7 @@ type result struct {
 func (r *Run) results() (all []result) {
 	var overFlushed []float64
 	for _, row := range Rows(r.Span) {
-		produces := row.Kind == Throughput || row.Kind == PerfTest
+		produces := row.Kind == Throughput || row.Kind == PerfTest || row.Kind == JavaProducer
 		if !produces && len(overFlushed) > 0 {
 			all = append(all, result{row: "median over flushed", ratio: Median(overFlushed), batch: [2]float64{math.NaN(), math.NaN()},
 				Line: Line{Title: "Median of the producers' throughput rows (ratio: to the flushed native cluster)",
@@ -146,7 +146,8 @@ func titled(heading, table string) string {
 
 // conditions says on which machine, and for how long, the figures were measured.
 func (r *Run) conditions() string {
-	return fmt.Sprintf("Measured on %s. Each figure is the median of up to %d rounds of %d s.", r.Machine, r.Rounds, r.Span)
+	return fmt.Sprintf("Measured on %s. Each figure is the median of up to %d rounds of %d s.", r.Machine, r.Rounds, r.Span) +
+		ColdNotice(r.coldRows())
 }
 
 // Table has a line for each figure. Sides without samples have no column.

@@ -48,7 +48,7 @@ func (v Variant) Of(side string) string { return strings.TrimSpace(side + " " + 
 
 // Fits returns an error if a row would ignore the variant.
 func (v Variant) Fits(row Row) error {
-	if slices.Contains([]Kind{Throughput, PerfTest, Latency, SlowFollower, Transactions, Refill}, row.Kind) || row.Kind == Restore && !v.BrokersOnTmpfs {
+	if slices.Contains([]Kind{Throughput, PerfTest, JavaProducer, Latency, SlowFollower, Transactions, Refill}, row.Kind) || row.Kind == Restore && !v.BrokersOnTmpfs {
 		return nil
 	}
 	return fmt.Errorf("the row %s cannot run with TRY=%s: choose rows of producers or copies (refill) with ROWS", row.ID, v.Name)
