@@ -5,13 +5,15 @@
 //
 // While other programs keep the machine's cores busy, it is raised. The kernel divides the cores among threads, and a broker that
 // creates many topics has ten busy ones for each core. A garbage collection or a burst of goroutines then occupies the few threads of
-// the default for longer than a Raft leader may be silent, and Go has no priority that would let a heartbeat pass.
+// the default for longer than a Raft leader may be silent, and Go has no priority that would let a heartbeat pass. Even with more threads, a
+// collection is the likeliest moment for that, so the process also collects less often. Its memory limit still applies.
 package maxprocs
 
 import (
 	"context"
 	"os"
 	"runtime"
+	"runtime/debug"
 	"runtime/metrics"
 	"sync"
 	"syscall"
@@ -42,6 +44,14 @@ const (
 	starved
 )
 
+func (m mode) gcPercent() int {
+	const usual = 100
+	if m == starved {
+		return starvedGCPercent
+	}
+	return usual
+}
+
 // Start adapts GOMAXPROCS until stop is called, which leaves it at its default. A value from the environment is kept.
 func Start() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
@@ -56,6 +66,9 @@ func Start() (stop func()) {
 }
 
 func set(m mode) {
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(m.gcPercent())
+	}
 	if m == oneThread {
 		runtime.GOMAXPROCS(1)
 		return

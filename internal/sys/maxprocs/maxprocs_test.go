@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -92,7 +93,9 @@ func TestStartSetsTheRuntime(t *testing.T) {
 	}
 }
 
-func TestStarvedProcessGetsMoreThreads(t *testing.T) {
+func TestStarvedProcessGetsMoreThreadsAndCollectsLess(t *testing.T) {
+	t.Setenv("GOGC", "")
+	defer debug.SetGCPercent(debug.SetGCPercent(100))
 	defer runtime.SetDefaultGOMAXPROCS()
 	set(normal)
 	want := max(runtime.GOMAXPROCS(0), starvedThreads)
@@ -100,6 +103,9 @@ func TestStarvedProcessGetsMoreThreads(t *testing.T) {
 	set(starved)
 	if got := runtime.GOMAXPROCS(0); got != want {
 		t.Errorf("GOMAXPROCS is %d, want %d", got, want)
+	}
+	if got := debug.SetGCPercent(100); got != starvedGCPercent {
+		t.Errorf("GOGC is %d, want %d", got, starvedGCPercent)
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 const (
 	// starvedThreads is GOMAXPROCS while the process is starved, unless the default is higher.
 	starvedThreads = 6
+	// starvedGCPercent is GOGC then.
+	starvedGCPercent = 400
 
 	// The process is starved once its threads wait for a core starvedFrom times as long as they run. That ends after fedReadings
 	// readings in a row below starvedUntil.
