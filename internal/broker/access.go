@@ -30,6 +30,10 @@ func (a *Admin) ACLs(ctx context.Context) ([]kafkawire.ACL, error) {
 	req := kmsg.NewPtrDescribeACLsRequest()
 	req.ResourceType, req.ResourcePatternType = kmsg.ACLResourceTypeAny, kmsg.ACLResourcePatternTypeAny
 	req.Operation, req.PermissionType = kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny
+	return a.describeACLs(ctx, req)
+}
+
+func (a *Admin) describeACLs(ctx context.Context, req *kmsg.DescribeACLsRequest) ([]kafkawire.ACL, error) {
 	resp, err := req.RequestWith(ctx, a.caller)
 	if err == nil {
 		err = aclError(resp.ErrorCode, resp.ErrorMessage)
@@ -67,38 +71,6 @@ func (a *Admin) CreateACLs(ctx context.Context, acls []kafkawire.ACL, refused fu
 		for i, r := range resp.Results {
 			if err := reportRefused(part[i], aclError(r.ErrorCode, r.ErrorMessage), refused); err != nil {
 				return fmt.Errorf("create ACLs: %w", err)
-			}
-		}
-	}
-	return nil
-}
-
-// DeleteACLs removes exactly these ACLs. An ACL that does not exist is success. If
-// the broker refuses to remove one, DeleteACLs passes it to refused.
-func (a *Admin) DeleteACLs(ctx context.Context, acls []kafkawire.ACL, refused func(kafkawire.ACL, error)) error {
-	for part := range slices.Chunk(acls, accessPerRequest) {
-		req := kmsg.NewPtrDeleteACLsRequest()
-		for _, acl := range part {
-			req.Filters = append(req.Filters, kmsg.DeleteACLsRequestFilter{
-				ResourceType: kmsg.ACLResourceType(acl.Resource), ResourceName: &acl.Name, ResourcePatternType: kmsg.ACLResourcePatternType(acl.Pattern),
-				Principal: &acl.Principal, Host: &acl.Host, Operation: kmsg.ACLOperation(acl.Operation), PermissionType: kmsg.ACLPermissionType(acl.Permission)})
-		}
-		resp, err := req.RequestWith(ctx, a.caller)
-		if err != nil {
-			return fmt.Errorf("delete %d ACLs: %w", len(part), err)
-		}
-		if len(resp.Results) != len(part) {
-			return fmt.Errorf("delete %d ACLs: %w: %d results", len(part), ErrMalformed, len(resp.Results))
-		}
-		for i, r := range resp.Results {
-			err := aclError(r.ErrorCode, r.ErrorMessage)
-			for _, m := range r.MatchingACLs {
-				if err == nil {
-					err = aclError(m.ErrorCode, m.ErrorMessage)
-				}
-			}
-			if err := reportRefused(part[i], err, refused); err != nil {
-				return fmt.Errorf("delete ACLs: %w", err)
 			}
 		}
 	}

@@ -142,6 +142,7 @@ func (e *Enforcer) syncLoop(ctx context.Context) {
 		brokerChanged := e.cfg.BrokerChanged()
 		_, changed := e.cfg.Catalog.CatalogChanged().Changed()
 		if !due && e.revision() > e.applied.Get() {
+			e.awaitRestOfRequest(ctx)
 			due = !e.sendChanges(ctx)
 		}
 		if due {
