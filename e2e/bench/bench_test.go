@@ -218,7 +218,14 @@ func (b *bench) alternate(rows []report.Row) {
 		report.PerfTest: b.perfTest, report.Consume: b.consume, report.Latency: b.latency, report.SlowFollower: b.latency,
 		report.Transactions: b.transactions, report.Accept: b.accept, report.QueueDrain: b.drain, report.JavaProducer: b.javaThroughput}
 	b.takeTurns(rows, func(s *side, row report.Row) report.Sample {
-		return b.warm.take(row.ID, s, func() report.Sample { return measure[row.Kind](s, row) })
+		return b.warm.take(row.ID, s, func() report.Sample {
+			compiled, begin := b.allCompilerSeconds(), time.Now()
+			sample := measure[row.Kind](s, row)
+			if _, metered := sample[report.AllCompilersCPU]; !metered {
+				sample.Set(report.AllCompilersCPU, (b.allCompilerSeconds()-compiled)/time.Since(begin).Seconds())
+			}
+			return sample
+		})
 	})
 }
 

@@ -27,7 +27,7 @@ func newWarmSamples(patience time.Duration) *warmSamples {
 
 // take measures until a sample is warm. When the patience has run out, it returns a cold one, which the report then names.
 func (w *warmSamples) take(row string, s *side, measure func() report.Sample) report.Sample {
-	key := row + " " + s.Name
+	key := row + " " + s.variant.Of(s.Name)
 	for {
 		begin := time.Now()
 		sample := measure()

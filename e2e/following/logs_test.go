@@ -23,6 +23,7 @@ func TestFollowerKeepsEveryKindOfLog(t *testing.T) {
 		s.refusals()
 		s.defaultPlacement()
 
+		s.stopLeader() // or the broker could fetch again what it has lost
 		s.broker.Kill9(s.t)
 		s.startBroker()
 		for _, check := range checks {

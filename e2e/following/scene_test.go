@@ -59,8 +59,9 @@ func newScene(t *testing.T, release, dir string) *scene {
 	s := &scene{t: t, leader: newLeader(), leaderPort: harness.FreePort(t), leaderListener: "PLAINTEXT", stopHeartbeats: func() {}}
 	s.broker = harness.MakeBroker(t, dir, brokerID)
 	s.broker.Dist = dist
-	// The harness shortens the session, and here Kafka's own times matter.
-	s.broker.Settings = []string{"broker.session.timeout.ms=9000", "broker.heartbeat.interval.ms=2000", "log.cleaner.backoff.ms=200"}
+	// The harness shortens the session, and here Kafka's own times matter. By default, a log start offset is saved once a minute.
+	s.broker.Settings = []string{"broker.session.timeout.ms=9000", "broker.heartbeat.interval.ms=2000", "log.cleaner.backoff.ms=200",
+		"log.flush.start.offset.checkpoint.interval.ms=200", "log.initial.task.delay.ms=200"}
 	t.Cleanup(s.stopLeader)
 	return s
 }

@@ -33,7 +33,8 @@ type Contestant struct {
 // quick start: the full compiler, and the collector of kafka-server-start.
 var BenchJVM = []string{"-Xms512m", "-Xmx512m", "-XX:TieredStopAtLevel=4", "-XX:-UseSerialGC", "-XX:+UseG1GC",
 	"-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35",
-	"-Djava.rmi.server.hostname=127.0.0.1"} // where make bench reads its counters
+	"-XX:-UseDynamicNumberOfCompilerThreads", // a thread that ends would take its CPU time along
+	"-Djava.rmi.server.hostname=127.0.0.1"}   // where make bench reads its counters
 
 // Native is a KRaft cluster of three brokers that are controllers, too. with
 // gives what else each broker, 1 to 3, has in its configuration.

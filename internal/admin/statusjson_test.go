@@ -111,6 +111,9 @@ func jsonType(typ reflect.Type) string {
 	case kind == reflect.Slice:
 		return "list of " + jsonType(typ.Elem()) + "s"
 	case kind == reflect.Map:
+		if typ.Elem().Kind() == reflect.Slice {
+			return "map of lists of " + jsonType(typ.Elem().Elem()) + "s"
+		}
 		return "map of " + jsonType(typ.Elem()) + "s"
 	case typ == reflect.TypeFor[time.Time]():
 		return "time"

@@ -68,7 +68,7 @@ func NewAdmin(cfg Config) *Admin {
 		producers: newShared(a.logs.caller, producerPartitionsPerRequest, requestProducers),
 		logDirs:   newShared(a.logs.caller, partitionsPerRequest, requestLogDirs),
 	}
-	a.topicWaits = topicWaits{caller: a.logs.caller, wake: make(chan struct{}, 1)}
+	a.topicWaits = topicWaits{caller: a.logs.caller}
 	a.changes = newSharedChanges(changes, reuseIfAlive, maxChangeRecords, requestChanges)
 	a.recordDeletions = newSharedChanges(recordDeletions, reuseAndRepeat, deletionsPerRequest, requestRecordDeletions)
 

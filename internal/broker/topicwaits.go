@@ -34,10 +34,11 @@ func (a *Admin) awaitGone(ctx context.Context, name string) error {
 // for each poll, Raft's heartbeats would queue behind them, just while the broker leaves the node little CPU time.
 type topicWaits struct {
 	caller *caller
-	wake   chan struct{}
 
 	mu      sync.Mutex
-	waiting map[*topicWait]struct{} // nil while no goroutine polls
+	waiting map[*topicWait]struct{}
+	wake    chan struct{} // of the polling goroutine
+	stop    func()        // ends it and its request, once nobody waits
 }
 
 // topicWait belongs to the polling goroutine until it has a result.
@@ -62,7 +63,6 @@ func (t *topicWaits) await(ctx context.Context, w *topicWait) error {
 		return err
 	case <-ctx.Done():
 		t.remove(w)
-		watch.Signal(t.wake)
 		return waitEnded(ctx)
 	}
 }
@@ -70,9 +70,10 @@ func (t *topicWaits) await(ctx context.Context, w *topicWait) error {
 func (t *topicWaits) add(w *topicWait) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.waiting == nil {
-		t.waiting = make(map[*topicWait]struct{})
-		go t.poll()
+	if len(t.waiting) == 0 {
+		ctx, stop := context.WithCancel(context.Background())
+		t.waiting, t.wake, t.stop = make(map[*topicWait]struct{}), make(chan struct{}, 1), stop
+		go t.poll(ctx, t.wake)
 	}
 	t.waiting[w] = struct{}{}
 	watch.Signal(t.wake)
@@ -82,6 +83,9 @@ func (t *topicWaits) remove(w *topicWait) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.waiting, w)
+	if len(t.waiting) == 0 {
+		t.stop()
+	}
 }
 
 func (t *topicWaits) finish(w *topicWait, err error) {
@@ -89,31 +93,27 @@ func (t *topicWaits) finish(w *topicWait, err error) {
 	w.result <- err
 }
 
-// poll ends when nobody waits.
-func (t *topicWaits) poll() {
-	for {
-		due, next := t.takeDue()
-		switch {
-		case len(due) > 0:
-			t.ask(due)
-		case next.IsZero():
-			return
-		default:
-			select {
-			case <-t.wake:
-			case <-time.After(time.Until(next)):
-			}
+func (t *topicWaits) poll(ctx context.Context, wake <-chan struct{}) {
+	for ctx.Err() == nil {
+		due, next := t.takeDue(ctx)
+		if len(due) > 0 {
+			t.ask(ctx, due)
+			continue
+		}
+		select {
+		case <-wake:
+		case <-time.After(time.Until(next)):
+		case <-ctx.Done():
 		}
 	}
 }
 
 // takeDue returns as many waits as fit one request, those first that have been due for longest. If none is due, next says when one
-// will be. It is zero if nobody waits, and the caller must then stop polling.
-func (t *topicWaits) takeDue() (due []*topicWait, next time.Time) {
+// will be.
+func (t *topicWaits) takeDue(ctx context.Context) (due []*topicWait, next time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(t.waiting) == 0 {
-		t.waiting = nil
+	if ctx.Err() != nil { // any waits belong to a later goroutine
 		return nil, time.Time{}
 	}
 
@@ -125,15 +125,16 @@ func (t *topicWaits) takeDue() (due []*topicWait, next time.Time) {
 			break
 		}
 		due = append(due, w)
-		partitions += int(w.total)
+		partitions += int(max(w.total, w.info.Partitions))
 	}
 	return due, all[0].due
 }
 
-func (t *topicWaits) ask(due []*topicWait) {
-	listed := t.askMetadata(due)
+func (t *topicWaits) ask(ctx context.Context, due []*topicWait) {
+	to := queued{t.caller, sending{reuse: reuseAndRepeat, asked: due[len(due)-1].due}}
+	listed := t.askMetadata(ctx, to, due)
 	if len(listed) > 0 {
-		t.askLogEnds(listed)
+		t.askLogEnds(ctx, to, listed)
 	}
 	for _, w := range due {
 		w.due = nextPoll(w.began)
@@ -141,7 +142,7 @@ func (t *topicWaits) ask(due []*topicWait) {
 }
 
 // askMetadata returns the waits that go on to ListOffsets.
-func (t *topicWaits) askMetadata(due []*topicWait) (listed []*topicWait) {
+func (t *topicWaits) askMetadata(ctx context.Context, to queued, due []*topicWait) (listed []*topicWait) {
 	var unlisted []*topicWait
 	var names []string
 	for _, w := range due {
@@ -156,7 +157,7 @@ func (t *topicWaits) askMetadata(due []*topicWait) (listed []*topicWait) {
 		return listed
 	}
 
-	described, requestErr := requestTopics(t.caller.ctx, t.caller, names)
+	described, requestErr := requestTopics(ctx, to, names)
 	for _, w := range unlisted {
 		info, err := described.info(w.name, requestErr)
 		switch {
@@ -172,13 +173,13 @@ func (t *topicWaits) askMetadata(due []*topicWait) (listed []*topicWait) {
 	return listed
 }
 
-func (t *topicWaits) askLogEnds(listed []*topicWait) {
+func (t *topicWaits) askLogEnds(ctx context.Context, to queued, listed []*topicWait) {
 	asked := make([]topicPartitions, len(listed))
 	for i, w := range listed {
 		asked[i] = topicPartitions{w.name, allPartitions(w.info.Partitions)}
 	}
 
-	ends, requestErr := requestOffsets(t.caller.ctx, t.caller, partitionsByTopic(asked), logEnds)
+	ends, requestErr := requestOffsets(ctx, to, partitionsByTopic(asked), logEnds)
 	for _, w := range listed {
 		err := requestErr
 		if err == nil {
@@ -189,6 +190,8 @@ func (t *topicWaits) askLogEnds(listed []*topicWait) {
 			t.finish(w, nil)
 		case endsWait(err):
 			t.finish(w, fmt.Errorf("list the offsets of %s: %w", w.name, err))
+		case errors.Is(err, ErrNoTopic): // another topic may get the name
+			w.isListed = false
 		}
 	}
 }

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// Interval is the time between announcements. A change is sent at once.
+	// Interval is the time between announcements. A change is sent at once, unless very many partitions are changing.
 	Interval = 250 * time.Millisecond
 	// Lifetime is how long an announcement is valid. If a leader's last announcement is older, clients are told that there is no
 	// leader.

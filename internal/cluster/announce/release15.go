@@ -57,16 +57,17 @@ func (old *fieldsOfRelease15) table(rep *GroupReport) replicastate.Table {
 		return replicastate.Table{}
 	}
 
+	states, foreign, unexplained := old.named(rep.Reasons)
 	others := replicastate.Ready
-	unnamed := old.unnamedState(rep.Reasons)
+	unnamed := unnamedState(rep.Reasons, unexplained)
 	if old.Missing.All {
 		others = unnamed
 	}
-	states := make(map[fsm.TP]replicastate.State)
 	for tp := range old.Missing.Partitions.All() {
-		states[tp] = unnamed
+		if _, isNamed := states[tp]; !isNamed {
+			states[tp] = unnamed
+		}
 	}
-	foreign := old.addNamed(states, rep.Reasons)
 
 	t := replicastate.TableOf(others, states)
 	if others.IsDamaged() { // at least this many exist, so that Table.Damaged is not too low
@@ -75,43 +76,38 @@ func (old *fieldsOfRelease15) table(rep *GroupReport) replicastate.Table {
 	t.Foreign = replicastate.SetOf(foreign...)
 	t.Unserved = replicastate.SetOf(old.Unserved...)
 	t.Creating = old.Creating
-	if old.WrittenOff >= old.Damaged { // otherwise it is not known which
+	if old.WrittenOff >= max(old.Damaged, t.Damaged()) { // otherwise it is not known which
 		t.WrittenOff = t.Select(replicastate.State.IsDamaged)
 	}
 	return t
 }
 
 // unnamedState returns the state of the missing replicas that have no reason. If some of them must be damaged, all count as such.
-func (old *fieldsOfRelease15) unnamedState(reasons []apply.PartitionStatus) replicastate.State {
-	if len(reasons) < MaxReasons {
+func unnamedState(reasons []apply.PartitionStatus, damaged int) replicastate.State {
+	switch {
+	case len(reasons) < MaxReasons:
 		return replicastate.Behind
+	case damaged <= 0:
+		return replicastate.Unknown
 	}
 
-	named := 0
 	worst := replicastate.StuckConnecting
 	for i := range reasons {
-		state := reasons[i].State
-		if !state.IsDamaged() {
-			continue
+		if reasons[i].State.IsDamaged() && !worst.IsQuarantined() {
+			worst = reasons[i].State
 		}
-		named++
-		if !worst.IsQuarantined() {
-			worst = state
-		}
-	}
-	if old.Damaged <= named {
-		return replicastate.Unknown
 	}
 	return worst
 }
 
-// addNamed adds the states of the replicas that have a reason, and returns those that another program has written to.
-func (old *fieldsOfRelease15) addNamed(states map[fsm.TP]replicastate.State, reasons []apply.PartitionStatus) (foreign []fsm.TP) {
+// named returns the states of the replicas that have a reason, those that another program has written to, and the number of damaged
+// replicas that are not among them.
+func (old *fieldsOfRelease15) named(reasons []apply.PartitionStatus) (states map[fsm.TP]replicastate.State, foreign []fsm.TP, unexplained int) {
+	states = make(map[fsm.TP]replicastate.State)
 	stuck := old.Damaged // only their number is known
 	for i := range reasons {
 		p := &reasons[i]
-		_, isMissing := states[p.TP()]
-		isMissing = isMissing || old.Missing.All
+		isMissing := old.Missing.All || old.Missing.Partitions.Has(p.TP())
 		state := p.State
 		switch {
 		case state.IsDamaged():
@@ -129,7 +125,7 @@ func (old *fieldsOfRelease15) addNamed(states map[fsm.TP]replicastate.State, rea
 			foreign = append(foreign, p.TP())
 		}
 	}
-	return foreign
+	return states, foreign, stuck
 }
 
 // keysMissingInRelease15 reads the capped list of conflicts, which begins with those in which the sender lacks a record.

@@ -21,7 +21,8 @@ const (
 	maxOpening    = 10 * time.Second // the broker refuses the topic, such as for a colliding name
 	maxConnecting = 30 * time.Second // the broker responds to health checks, but other requests hang or fail
 	// maxCreating replaces maxOpening as long as no request has failed. A slow broker takes a long time to create many partitions,
-	// and a leadership transfer would not help the group's other partitions. It begins anew whenever the broker creates a topic.
+	// and a leadership transfer would not help the group's other partitions. The wait behind other topics does not count while their
+	// queue moves.
 	maxCreating = 2 * time.Minute
 )
 
@@ -44,7 +45,7 @@ func tableOf(st *apply.GroupStatus, due uint64, b announce.BrokerReport) replica
 	var foreign []fsm.TP
 	for i := range st.Offline {
 		p := &st.Offline[i]
-		if isStuck(p, b, st.LastCreated) { // even without records: the broker would not get the first one
+		if isStuck(p, b) { // even without records: the broker would not get the first one
 			states[p.TP()] = p.State.Stuck()
 		}
 		if p.IsForeign() {
@@ -63,7 +64,7 @@ func tableOf(st *apply.GroupStatus, due uint64, b announce.BrokerReport) replica
 	return table
 }
 
-func isStuck(p *apply.PartitionStatus, b announce.BrokerReport, lastCreated time.Time) bool {
+func isStuck(p *apply.PartitionStatus, b announce.BrokerReport) bool {
 	waited := min(time.Since(b.Since), time.Since(p.Since))
 	switch {
 	case !b.Up:
@@ -71,7 +72,7 @@ func isStuck(p *apply.PartitionStatus, b announce.BrokerReport, lastCreated time
 	case p.State == replicastate.Opening && p.Fails(b.Since):
 		return waited > maxOpening
 	case p.State == replicastate.Opening:
-		return min(waited, time.Since(lastCreated)) > maxCreating
+		return min(waited, time.Since(p.Advanced)) > maxCreating
 	}
 	return p.State == replicastate.Connecting && waited > maxConnecting
 }
@@ -81,7 +82,7 @@ func firstStuck(st *apply.GroupStatus, b announce.BrokerReport) string {
 	var first *apply.PartitionStatus
 	for i := range st.Offline {
 		p := &st.Offline[i]
-		if isStuck(p, b, st.LastCreated) && p.Fails(b.Since) && (first == nil || p.TP().Compare(first.TP()) < 0) {
+		if isStuck(p, b) && p.Fails(b.Since) && (first == nil || p.TP().Compare(first.TP()) < 0) {
 			first = p
 		}
 	}

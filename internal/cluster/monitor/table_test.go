@@ -60,10 +60,11 @@ func TestTopicThatWaitsForItsTurnIsNotStuck(t *testing.T) {
 	longAgo := time.Now().Add(-2 * maxCreating)
 	b := announce.BrokerReport{Up: true, Since: longAgo}
 	waiting := apply.PartitionStatus{TopicID: 1, State: replicastate.Opening, Since: longAgo}
-	for lastCreated, want := range map[time.Time]bool{{}: true, longAgo: true, time.Now(): false} {
-		table := tableOf(&apply.GroupStatus{HasLanes: true, Offline: []apply.PartitionStatus{waiting}, LastCreated: lastCreated}, 0, b)
+	for advanced, want := range map[time.Time]bool{{}: true, longAgo: true, time.Now(): false} {
+		waiting.Advanced = advanced
+		table := tableOf(&apply.GroupStatus{HasLanes: true, Offline: []apply.PartitionStatus{waiting}}, 0, b)
 		if got := table.State(waiting.TP()); got.IsStuck() != want {
-			t.Errorf("the last topic was created at %s, and the partition is %s", lastCreated, got)
+			t.Errorf("the topic advanced at %s, and the partition is %s", advanced, got)
 		}
 	}
 }

@@ -22,7 +22,8 @@ type PartitionStatus struct {
 	// BatchKept is true if the broker refuses a batch that may have been acknowledged, and is therefore never truncated.
 	BatchKept bool `json:"batch_kept,omitempty"`
 
-	Attempt Attempt `json:"-"` // zero unless Reason comes from an attempt
+	Attempt  Attempt   `json:"-"` // zero unless Reason comes from an attempt
+	Advanced time.Time `json:"-"` // see topics.Keeper.Advanced
 }
 
 // TP names the partition.
@@ -60,7 +61,6 @@ type GroupStatus struct {
 	DurableIndex    uint64 // the broker has every entry up to it on disk; 0 while a partition is quarantined
 	Spool           *SpoolStatus
 	Backlogs        map[fsm.TP]Backlog
-	LastCreated     time.Time // when the broker last created a topic, of any Raft group
 
 	// HasLanes is false while the feeder has dropped its lanes, or has yet to load them from the checkpoint.
 	HasLanes  bool
@@ -104,7 +104,9 @@ func (a *Applier) Status(group uint32) GroupStatus {
 		return GroupStatus{}
 	}
 	s := f.status()
-	s.LastCreated = a.topics.LastCreated()
+	for i := range s.Offline {
+		s.Offline[i].Advanced = a.topics.Advanced(s.Offline[i].TopicID)
+	}
 	return s
 }
 

@@ -39,13 +39,17 @@ func (b *ByState) UnmarshalJSONFrom(dec *jsontext.Decoder) error {
 		return err
 	}
 
-	*b = make(ByState, len(byName))
+	*b = make(ByState)
+	var unknown []fsm.TP
 	for name, partitions := range byName {
-		s := stateNamed(name)
-		if earlier, found := (*b)[s]; found {
-			partitions = SetOf(slices.AppendSeq(slices.Collect(earlier.All()), partitions.All())...)
+		if s := stateNamed(name); s == Unknown {
+			unknown = slices.AppendSeq(unknown, partitions.All())
+		} else {
+			(*b)[s] = partitions
 		}
-		(*b)[s] = partitions
+	}
+	if len(unknown) > 0 {
+		(*b)[Unknown] = SetOf(unknown...)
 	}
 	return nil
 }

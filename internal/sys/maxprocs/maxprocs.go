@@ -52,7 +52,8 @@ func (m mode) gcPercent() int {
 	return usual
 }
 
-// Start adapts GOMAXPROCS until stop is called, which leaves it at its default. A value from the environment is kept.
+// Start adapts GOMAXPROCS and GOGC until stop is called, which leaves them at their defaults. GOGC in the environment is kept, and
+// GOMAXPROCS there keeps both.
 func Start() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
@@ -66,7 +67,7 @@ func Start() (stop func()) {
 }
 
 func set(m mode) {
-	if os.Getenv("GOGC") == "" {
+	if os.Getenv("GOGC") == "" && metric("/gc/gogc:percent") != uint64(m.gcPercent()) {
 		debug.SetGCPercent(m.gcPercent())
 	}
 	if m == oneThread {
@@ -112,8 +113,10 @@ func follow(ctx context.Context, used func() time.Duration, queued func() uint64
 }
 
 // runnable returns how many goroutines wait for a processor.
-func runnable() uint64 {
-	sample := []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}}
+func runnable() uint64 { return metric("/sched/goroutines/runnable:goroutines") }
+
+func metric(name string) uint64 {
+	sample := []metrics.Sample{{Name: name}}
 	metrics.Read(sample)
 	return sample[0].Value.Uint64()
 }

@@ -13,52 +13,45 @@ const (
 	// starvedGCPercent is GOGC then.
 	starvedGCPercent = 400
 
-	// The process is starved once its threads wait for a core starvedFrom times as long as they run. That ends after fedReadings
-	// readings in a row below starvedUntil.
-	starvedFrom  = 6
-	starvedUntil = 3
-	fedReadings  = 10
+	// The process is starved if its threads wait for a core starvedFrom times as long as they run. Its own starvedThreads cannot cause
+	// that, even on one core. It stays so for starvedReadings readings.
+	starvedFrom     = starvedThreads
+	starvedReadings = 20
 
-	// A reading costs a file for each thread, so it is taken at every fifth look, and not in an idle process.
-	looksPerReading = 5
-	idleCores       = 0.03
+	// A reading costs a file for each thread, so it is taken only at some looks, and at fewer in an idle process.
+	looksPerReading     = 5
+	looksPerIdleReading = 50
+	idleCores           = 0.03
 )
 
 // starvation finds out whether other programs keep the process from the cores.
 type starvation struct {
 	read func() (ran, waited time.Duration)
 
-	looks       int
-	cores       float64       // the sum over those looks
+	looks       int           // since the last reading
+	wasBusy     bool          // at one of them
 	ran, waited time.Duration // at the last reading
-	left        int           // the readings until the process is no longer starved
+	looksLeft   int           // until the process is no longer starved
 }
 
 // look is called at each look, with the cores that the process has used since the last.
 func (s *starvation) look(cores float64) (isStarved bool) {
 	s.looks++
-	s.cores += cores
-	if s.looks < looksPerReading {
-		return s.left > 0
+	s.wasBusy = s.wasBusy || cores >= idleCores
+	s.looksLeft = max(s.looksLeft-1, 0)
+	if s.wasBusy && s.looks >= looksPerReading || s.looks >= looksPerIdleReading {
+		s.takeReading()
 	}
-	isIdle := s.cores < idleCores*looksPerReading
-	s.looks, s.cores = 0, 0
+	return s.looksLeft > 0
+}
 
-	limit := time.Duration(starvedFrom)
-	if s.left > 0 {
-		limit = starvedUntil
-	}
-	s.left = max(s.left-1, 0)
-	if isIdle {
-		return s.left > 0
-	}
-
+func (s *starvation) takeReading() {
 	ran, waited := s.read()
-	if ran > s.ran && waited-s.waited >= limit*(ran-s.ran) {
-		s.left = fedReadings
+	if ran > s.ran && waited-s.waited >= starvedFrom*(ran-s.ran) {
+		s.looksLeft = starvedReadings * looksPerReading
 	}
 	s.ran, s.waited = ran, waited
-	return s.left > 0
+	s.looks, s.wasBusy = 0, false
 }
 
 // threadTimes returns how long the threads of the process have run, and how long they have waited for a core. Both are zero on

@@ -18,21 +18,30 @@ func TestStarvationBeginsAtOnceAndEndsSlowly(t *testing.T) {
 		return isStarved
 	}
 
-	if reading(0.1, starvedFrom-1) || reading(idleCores/2, starvedFrom) {
-		t.Fatal("a process that waits little, or is idle, counts as starved")
+	if reading(0.1, starvedFrom-1) {
+		t.Fatal("a process that waits only for its own threads counts as starved")
 	}
 	if !reading(0.1, starvedFrom) {
 		t.Fatal("it does not count as starved")
 	}
-	for range 2 * fedReadings {
-		if !reading(0.1, starvedUntil) {
-			t.Fatal("starvation has ended between the two limits")
+	for n := 1; n <= starvedReadings; n++ {
+		if got := reading(0.1, starvedFrom-1); got != (n < starvedReadings) {
+			t.Fatalf("after %d readings with a shorter wait: %t", n, got)
 		}
 	}
-	for n := 1; n <= fedReadings; n++ {
-		if got := reading(0.1, 0); got != (n < fedReadings) {
-			t.Fatalf("after %d readings without a wait: %t", n, got)
-		}
+}
+
+func TestIdleProcessIsReadRarely(t *testing.T) {
+	readings := 0
+	s := &starvation{read: func() (time.Duration, time.Duration) {
+		readings++
+		return 0, 0
+	}}
+	for range 2 * looksPerIdleReading {
+		s.look(idleCores / 2)
+	}
+	if readings != 2 {
+		t.Errorf("%d readings, want 2", readings)
 	}
 }
 

@@ -130,10 +130,11 @@ func (k *Keeper) delete(r LogReader, name string, id uint64) error {
 	}
 	defer o.unlock()
 
-	if err := k.changing.Acquire(r.Context, 1); err != nil {
-		return context.Cause(r.Context)
+	endTurn, err := k.changing.take(r.Context, id)
+	if err != nil {
+		return err
 	}
-	defer k.changing.Release(1)
+	defer endTurn()
 	return k.deleteLocked(r.Context, name, id, r.Suspended)
 }
 

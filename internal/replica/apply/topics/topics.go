@@ -19,7 +19,6 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"golang.org/x/sync/semaphore"
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
@@ -69,7 +68,7 @@ type Keeper struct {
 	segments *staging.Area
 	log      hclog.Logger
 	wg       sync.WaitGroup
-	changing changeTurns
+	changing *changeTurns
 
 	self int32
 
@@ -93,7 +92,7 @@ type Keeper struct {
 // New returns a keeper that has no topics until Open.
 func New(cfg Config) *Keeper {
 	return &Keeper{broker: cfg.Broker, segments: cfg.Segments, log: cfg.Logger, self: cfg.Self,
-		changing: changeTurns{Weighted: semaphore.NewWeighted(changesAtOnce)},
+		changing: newChangeTurns(),
 		bound:    storedBindings{notesOf: cfg.Notes},
 		defaults: brokerDefaults{awaited: cfg.AwaitDefaults},
 		permits:  make(map[uint64]*topicPermits), catalog: newCatalogProgress(), closed: make(map[uint64]bool),
@@ -272,10 +271,11 @@ const createGrace = 10 * time.Second
 // create creates the topic on the broker, then binds it. A crash in between leaves an empty
 // topic, which handleUnbound replaces.
 func (k *Keeper) create(ctx context.Context, id uint64, want *fsm.Open) error {
-	if err := k.changing.Acquire(ctx, 1); err != nil {
-		return context.Cause(ctx)
+	endTurn, err := k.changing.take(ctx, id)
+	if err != nil {
+		return err
 	}
-	defer k.changing.Release(1)
+	defer endTurn()
 
 	failpoint.Hit(failpoint.TopicCreateBefore)
 	config, defaults, _ := k.configOf(want)
@@ -294,7 +294,6 @@ func (k *Keeper) create(ctx context.Context, id uint64, want *fsm.Open) error {
 	if err != nil {
 		return fmt.Errorf("create the topic: %w", err)
 	}
-	k.changing.noteCreation()
 	failpoint.Hit(failpoint.TopicCreateAfter)
 	if err := k.bind(id, Binding{Name: want.Name, UUID: info.UUID, HasCleanupPolicy: setsCleanupPolicy(config), Revision: want.Revision}); err != nil {
 		return err
