@@ -96,7 +96,7 @@ func TestHealthChecksAndMetricsShowNamesOnlyAfterALogin(t *testing.T) {
 		r := clustertest.Running(t, nil)
 		m := r.Members[3]
 		cfg := Config{Self: 3, Token: testToken, Metrics: []prometheus.Collector{lag}}
-		s := New(cfg, &Cluster{Monitor: m.Cluster.Monitor, Reporter: m.Cluster.Reporter}, m.Node, nil)
+		s := New(cfg, &Cluster{Monitor: m.Cluster.Monitor, Publisher: m.Cluster.Publisher, Reporter: m.Cluster.Reporter}, m.Node, nil)
 		m.Applier.Edit(func() {
 			m.Applier.Trouble[1] = []apply.PartitionStatus{{Topic: "payroll", State: replicastate.Copying}}
 		})

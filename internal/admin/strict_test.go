@@ -19,7 +19,7 @@ func TestStrictReadiness(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.Running(t, nil)
 		m := r.Members[3]
-		s := New(Config{Self: 3, Listen: "127.0.0.1:1"}, &Cluster{Monitor: m.Cluster.Monitor, Reporter: m.Cluster.Reporter}, m.Node, nil)
+		s := New(Config{Self: 3, Listen: "127.0.0.1:1"}, &Cluster{Monitor: m.Cluster.Monitor, Publisher: m.Cluster.Publisher, Reporter: m.Cluster.Reporter}, m.Node, nil)
 		answers := func(query string, code int, text string) {
 			t.Helper()
 			var w *httptest.ResponseRecorder

@@ -18,7 +18,7 @@ func (m *Monitor) addLosses(a *announce.Announcement, announced map[int32]*annou
 	a.Losses = make(map[int32]announce.LossReport)
 	for id, l := range m.own.losses {
 		if count := l.Count(now); count > 0 {
-			a.Losses[id] = announce.LossReport{count, l.Backoff(now).Seconds()}
+			a.Losses[id] = announce.LossReport{Count: count, BackoffSeconds: l.Backoff(now).Seconds()}
 		}
 	}
 
@@ -41,7 +41,8 @@ func (m *Monitor) countLosses(now time.Time) {
 		next := old.Add(change.At.Add(-change.Gap), m.cfg.RebalanceDelay)
 		m.own.losses[change.From] = next
 
-		if r := (announce.LossReport{next.Count(now), next.Backoff(now).Seconds()}); next != old && r.KeepsFailing() {
+		r := announce.LossReport{Count: next.Count(now), BackoffSeconds: next.Backoff(now).Seconds()}
+		if next != old && r.KeepsFailing() {
 			m.log.Warn("a node keeps losing leadership, and will not be given leadership for a while", "node", change.From, "losses", r.Count,
 				"for", r.Backoff().String(), "why", change.Why)
 		}

@@ -24,7 +24,7 @@ func (e *events) Close() { *e = append(*e, "close") }
 func (e *events) stopsAfter(name string, delay time.Duration) func(context.Context) {
 	return func(ctx context.Context) {
 		<-ctx.Done()
-		time.Sleep(delay)
+		<-time.After(delay)
 		*e = append(*e, name)
 	}
 }
