@@ -3,10 +3,11 @@
 // While the load is low, it is 1. A record passes a dozen goroutines. While a processor is idle, Go wakes a thread at each of those
 // steps, which costs more than the step. With GOMAXPROCS at 1 they follow each other on one thread.
 //
-// While other programs keep the machine's cores busy, it is raised. The kernel divides the cores among threads, and a broker that
-// creates many topics has ten busy ones for each core. A garbage collection or a burst of goroutines then occupies the few threads of
-// the default for longer than a Raft leader may be silent, and Go has no priority that would let a heartbeat pass. Even with more threads, a
-// collection is the likeliest moment for that, so the process also collects less often. Its memory limit still applies.
+// While other programs keep the machine's cores busy, it is raised in a process with many goroutines. The kernel divides the cores
+// among threads, and a broker that creates many topics has ten busy ones for each core. A garbage collection or a burst of goroutines
+// then occupies the few threads of the default for longer than a Raft leader may be silent, and Go has no priority that would let a
+// heartbeat pass. Even with more threads, a collection is the likeliest moment for that, so the process also collects less often. Its
+// memory limit still applies.
 package maxprocs
 
 import (
@@ -58,7 +59,9 @@ func Start() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	if os.Getenv("GOMAXPROCS") == "" {
-		wg.Go(func() { follow(ctx, usedCPU, runnable, (&starvation{read: threadTimes}).look, set) })
+		wg.Go(func() {
+			follow(ctx, usedCPU, runnable, (&starvation{read: threadTimes, goroutines: runtime.NumGoroutine}).look, set)
+		})
 	}
 	return func() {
 		cancel()

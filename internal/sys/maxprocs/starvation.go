@@ -18,6 +18,10 @@ const (
 	starvedFrom     = starvedThreads
 	starvedReadings = 20
 
+	// leastGoroutines is the size from which a process needs help. Each partition has a goroutine. A smaller process has short
+	// collections and no bursts, so more threads would only raise its latency, and fewer collections its memory.
+	leastGoroutines = 1000
+
 	// A reading costs a file for each thread, so it is taken only at some looks, and at fewer in an idle process.
 	looksPerReading     = 5
 	looksPerIdleReading = 50
@@ -26,7 +30,8 @@ const (
 
 // starvation finds out whether other programs keep the process from the cores.
 type starvation struct {
-	read func() (ran, waited time.Duration)
+	read       func() (ran, waited time.Duration)
+	goroutines func() int
 
 	looks       int           // since the last reading
 	wasBusy     bool          // at one of them
@@ -47,7 +52,7 @@ func (s *starvation) look(cores float64) (isStarved bool) {
 
 func (s *starvation) takeReading() {
 	ran, waited := s.read()
-	if ran > s.ran && waited-s.waited >= starvedFrom*(ran-s.ran) {
+	if s.goroutines() >= leastGoroutines && ran > s.ran && waited-s.waited >= starvedFrom*(ran-s.ran) {
 		s.looksLeft = starvedReadings * looksPerReading
 	}
 	s.ran, s.waited = ran, waited

@@ -8,7 +8,8 @@ import (
 
 func TestStarvationBeginsAtOnceAndEndsSlowly(t *testing.T) {
 	var ran, waited time.Duration
-	s := &starvation{read: func() (time.Duration, time.Duration) { return ran, waited }}
+	goroutines := leastGoroutines - 1
+	s := &starvation{read: func() (time.Duration, time.Duration) { return ran, waited }, goroutines: func() int { return goroutines }}
 	reading := func(cores float64, waitsPerRun time.Duration) (isStarved bool) {
 		ran += time.Millisecond
 		waited += waitsPerRun * time.Millisecond
@@ -18,6 +19,10 @@ func TestStarvationBeginsAtOnceAndEndsSlowly(t *testing.T) {
 		return isStarved
 	}
 
+	if reading(0.1, starvedFrom) {
+		t.Fatal("a small process counts as starved")
+	}
+	goroutines++
 	if reading(0.1, starvedFrom-1) {
 		t.Fatal("a process that waits only for its own threads counts as starved")
 	}
@@ -36,7 +41,7 @@ func TestIdleProcessIsReadRarely(t *testing.T) {
 	s := &starvation{read: func() (time.Duration, time.Duration) {
 		readings++
 		return 0, 0
-	}}
+	}, goroutines: runtime.NumGoroutine}
 	for range 2 * looksPerIdleReading {
 		s.look(idleCores / 2)
 	}
