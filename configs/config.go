@@ -81,6 +81,7 @@ type Broker struct {
 	GivenUp           []string      `yaml:"given_up"`
 	LogDirs           []string      `yaml:"log_dirs"`
 	TrustAfter        time.Duration `yaml:"trust_after"`
+	Follow            bool          `yaml:"follow"`
 	WaitAtStart       time.Duration `yaml:"wait_at_start"`
 }
 

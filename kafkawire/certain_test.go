@@ -10,7 +10,7 @@ import (
 )
 
 func withCertainMark(b Batch) Batch {
-	b.SetCertainMark(true)
+	b.SetCertainty(PlainCertain)
 	return b
 }
 
@@ -28,7 +28,9 @@ func mergedWithMarks(t testing.TB, marks ...bool) Batch {
 	var parts []*Part
 	for _, mark := range marks {
 		p := noisePart(t, codecNone, partMs, 2, 10, Limits{MaxMergedBytes: MaxMergedBytes})
-		p.Batch.SetCertainMark(mark)
+		if mark {
+			withCertainMark(p.Batch)
+		}
 		parts = append(parts, p)
 	}
 	b, err := AppendMerged(nil, parts)
@@ -84,7 +86,7 @@ func TestCertainMarkChangesOnlyTheLeaderEpoch(t *testing.T) {
 		t.Errorf("the mark %d may be a leader epoch, or has changed what the checksum covers", epoch)
 	}
 
-	b.SetCertainMark(false)
+	b.SetCertainty(NoneCertain)
 	if !bytes.Equal(b, plainBatch(3)) {
 		t.Errorf("without its mark the batch is %x", b)
 	}
@@ -107,7 +109,7 @@ func FuzzIsCertain(f *testing.F) {
 		if !bytes.Equal(b, before) {
 			t.Fatalf("IsCertain has changed %x to %x", before, b)
 		}
-		if !certain {
+		if !certain || b.Certainty() == AllCertain {
 			return
 		}
 
@@ -116,7 +118,7 @@ func FuzzIsCertain(f *testing.F) {
 			lim.AppendTimeMs = b.MaxTimestamp()
 		}
 		got, rejection := CheckProduce(b, lim)
-		if rejection != nil || !bytes.Equal(got, before) || !before.MayBeCertain() {
+		if rejection != nil || !bytes.Equal(got, before) || !before.IsPlain() {
 			t.Errorf("%x is certain, but CheckProduce returns %x, %v", before, got, rejection)
 		}
 	})

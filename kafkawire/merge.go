@@ -7,7 +7,6 @@ import (
 	"hash/crc32"
 	"io"
 	"math"
-	"slices"
 	"sync"
 )
 
@@ -103,7 +102,9 @@ var scratch = sync.Pool{New: func() any { return new([]byte) }}
 // dst is returned unchanged.
 func AppendMerged(dst []byte, parts []*Part) ([]byte, error) {
 	codec, sized := int8(codecNone), false
+	certainty := AllCertain
 	for _, p := range parts {
+		certainty = min(certainty, p.Batch.Certainty())
 		codec, sized = max(codec, p.Batch.Codec()), sized || p.Batch.Sized()
 	}
 	w := newRecordWriter(append(dst, make([]byte, BatchHeaderLen)...), parts[0].Batch.BaseTimestamp())
@@ -126,7 +127,7 @@ func AppendMerged(dst []byte, parts []*Part) ([]byte, error) {
 	}
 	merged := Batch(out[len(dst):])
 	w.writeHeader(merged, codec)
-	merged.SetCertainMark(!slices.ContainsFunc(parts, func(p *Part) bool { return !p.Batch.hasCertainMark() }))
+	merged.SetCertainty(certainty)
 	return out, nil
 }
 

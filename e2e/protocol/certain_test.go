@@ -132,7 +132,7 @@ func (d *batchDamager) checked(sent []byte, appendTimeMs int64) *kafkawire.Part 
 		NowMs: time.Now().UnixMilli(), TimestampBeforeMaxMs: math.MaxInt64, TimestampAfterMaxMs: math.MaxInt64}
 	part, rejection := kafkawire.CheckPart(sent, &lim)
 	if rejection == nil {
-		part.Batch.SetCertainMark(part.Batch.MayBeCertain())
+		part.Batch.SetCertainty(kafkawire.PlainCertain)
 	}
 	return &part
 }

@@ -65,7 +65,7 @@ func checkFrame(t *testing.T, f *produceFrame, version int16, corr int32, batch 
 	t.Helper()
 	f.encode(version, corr, batch)
 	var got bytes.Buffer
-	if err := f.writeTo(&got); err != nil {
+	if err := f.Send(&got); err != nil {
 		t.Fatal(err)
 	}
 	if want := kmsgFrame(version, corr, batch); !bytes.Equal(got.Bytes(), want) {
@@ -94,7 +94,7 @@ func TestProduceFrame(t *testing.T) {
 func TestProduceFrameReleasesRecords(t *testing.T) {
 	var f produceFrame
 	f.encode(maxProduceVersion, 1, []pending{{body: make([]byte, inlineBody+1)}, {body: make([]byte, keptBuffer)}})
-	if err := f.writeTo(io.Discard); err != nil {
+	if err := f.Send(io.Discard); err != nil {
 		t.Fatal(err)
 	}
 	for _, b := range f.bodies[:cap(f.bodies)] {
@@ -112,7 +112,7 @@ func TestProduceFrameReleasesRecords(t *testing.T) {
 		small[i].body = make([]byte, inlineBody)
 	}
 	f.encode(maxProduceVersion, 1, small)
-	if err := f.writeTo(io.Discard); err != nil || f.own != nil {
+	if err := f.Send(io.Discard); err != nil || f.own != nil {
 		t.Errorf("%d bytes are kept, %v", cap(f.own), err)
 	}
 }
@@ -162,7 +162,7 @@ func BenchmarkProduceFrame(b *testing.B) {
 			var f produceFrame
 			for b.Loop() {
 				f.encode(maxProduceVersion, 1, batch)
-				if err := f.writeTo(w); err != nil {
+				if err := f.Send(w); err != nil {
 					b.Fatal(err)
 				}
 			}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 )
 
@@ -27,13 +28,14 @@ type Reader struct {
 
 	offsets      *shared[offsetQuestion, listedOffsets]
 	smallFetches *shared[scanRange, fetchedPartitions]
+	sawEndpoint  watch.Recent // see followerreads.go
 }
 
 // NewReader returns a Reader. The first call connects.
 func NewReader(cfg Config) *Reader {
 	r := &Reader{cfg: cfg.WithDefaults()}
 	r.caller = newCaller(&r.cfg)
-	r.offsets = newShared(r.caller, partitionsPerRequest, requestSharedOffsets)
+	r.offsets = newShared(r.caller, partitionsPerRequest, r.requestSharedOffsets)
 	r.smallFetches = newShared(r.caller, sharedFetchBytes, requestRecords)
 	return r
 }

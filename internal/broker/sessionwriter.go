@@ -153,7 +153,7 @@ func (s *Session) send(r *request) bool {
 	if err == nil {
 		failpoint.Hit(failpoint.AppendBefore)
 		if other == nil {
-			err = s.frame.writeTo(c.nc)
+			err = s.frame.Send(c.nc)
 		} else {
 			err = c.write(other, r.corr)
 		}

@@ -15,6 +15,7 @@ import (
 
 	"lockstep/internal/broker"
 	"lockstep/internal/broker/examine"
+	"lockstep/internal/broker/leaderendpoint"
 	"lockstep/internal/cluster/announce"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/sys/watch"
@@ -51,6 +52,7 @@ type localBroker struct {
 	lasts    *broker.Readers // for LastBatch
 	space    *broker.Admin   // for disk usage requests, so that topic changes do not delay them
 	health   *broker.Health
+	endpoint *leaderendpoint.Endpoint
 	examiner *examine.Examiner // owned by the health check's goroutine
 	log      hclog.Logger
 
@@ -101,6 +103,7 @@ func (b *localBroker) Open() error {
 	}
 	b.watchers.wg.Go(func() { b.watch(ctx) })
 	b.watchers.wg.Go(func() { b.watchTransactions(ctx) })
+	b.watchers.wg.Go(func() { b.endpoint.Run(ctx) })
 	if b.auth.protections != nil {
 		b.watchers.wg.Go(func() { b.auth.protections.Run(ctx) })
 	}
@@ -331,6 +334,7 @@ func (b *localBroker) Report() announce.BrokerReport {
 	if known := b.profile.Get(); known != nil {
 		p := *known
 		p.Limitations, p.Transactions = b.limitations.Get(), b.transactions.found.Get()
+		p.Following = b.endpoint.State().Get()
 		r.Profile = &p
 	}
 	return b.withAddedProtections(r)

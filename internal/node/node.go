@@ -93,6 +93,7 @@ func newNode(c core) (Process, error) {
 	n.broker = newLocalBroker(broker.Config{BootstrapServer: cfg.Broker.BootstrapServer, TLS: brokerTLS, SASL: brokerSASL,
 		Network: toBroker, RequestTimeout: cfg.Broker.RequestTimeout, Logger: log.Named("broker")})
 	n.broker.network = toBroker
+	n.broker.endpoint = newEndpoint(cfg, n.broker)
 	n.broker.transactions.enabled = cfg.Transactions.Enabled
 	n.broker.auth.knowsPrincipals = clientsHavePrincipals(cfg)
 	n.broker.auth.protections = protections.NewWatch(cfg, c.program.configFile, n.broker.Admin, log.Named("access"))
@@ -303,6 +304,7 @@ func (n *Node) setOrder() {
 		n.ports.gate.Run,
 		func(ctx context.Context) { n.ports.issued.Run(ctx, n.broker.health, n.broker.network) },
 		n.runThrottle,
+		n.switchLanes,
 		n.departures.exchange.Run,
 		n.departures.standalone.Run,
 		n.departures.decisions.Run,

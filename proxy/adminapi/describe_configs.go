@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/kafkaconfig"
+	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
 	"lockstep/proxy/rights"
@@ -242,8 +243,9 @@ func brokerNodeID(r *client.Request) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if len(resp.Brokers) != 1 { // not a single-node broker: names stay as they are
+	brokers := kafkawire.RealBrokers(resp)
+	if len(brokers) != 1 { // not a single-node broker: names stay as they are
 		return strconv.Itoa(int(r.Cluster.View().Self)), nil
 	}
-	return strconv.Itoa(int(resp.Brokers[0].NodeID)), nil
+	return strconv.Itoa(int(brokers[0].NodeID)), nil
 }

@@ -62,6 +62,8 @@ type Config struct {
 
 	// BrokerDefects returns what the local broker does wrong for consumers.
 	BrokerDefects func() ReadDefects
+	// BrokerFollows reports whether the local broker may be a follower of its node, and so refuse what only a leader serves.
+	BrokerFollows func() bool
 
 	// SearchByTime, if not nil, searches logs in which deleted records may mislead the broker.
 	SearchByTime TimeSearch

@@ -14,6 +14,8 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/rcrowley/go-metrics"
 	"github.com/twmb/franz-go/pkg/sasl"
+
+	"lockstep/kafkawire"
 )
 
 const (
@@ -98,7 +100,9 @@ func (c Client) Metadata(ctx context.Context) (Metadata, error) {
 		m.ClusterID = *resp.ClusterID
 	}
 	for _, b := range resp.Brokers {
-		m.Brokers[b.ID()] = b.Addr()
+		if b.ID() != kafkawire.LeaderEndpointID {
+			m.Brokers[b.ID()] = b.Addr()
+		}
 	}
 	return m, nil
 }

@@ -34,6 +34,8 @@ type Config struct {
 	Notes  *notes.Tables  // the caller opens them before the applier, and closes them after it
 	// CopySession returns one of CopySessions connections for batches copied from peers.
 	CopySession func(ctx context.Context, n int) (Session, error)
+	// Endpoint is nil if the broker is only written with Produce requests.
+	Endpoint LeaderEndpoint
 	// Refills throttles appends from the Raft log to a broker that has lost data.
 	Refills *throttle.Gate
 	// Segments writes new replicas as segment files.

@@ -44,6 +44,8 @@ type laneState struct {
 	progress  laneProgress
 	history   logHistory
 	refusal   laneRefusal
+
+	brokerFetches bool // the newest connection has a fetchWriter
 }
 
 // laneCondition is the state of a lane's replica, with a reason for operators. A lane is Opening, Connecting, Copying, Ready, Refused,

@@ -37,7 +37,7 @@ func (w *world) hang() {
 func (w *world) sendCertain(tp fsm.TP, size int) (acknowledged bool) {
 	w.fill++
 	b := makeBatch(2, size, w.fill)
-	b.SetCertainMark(true)
+	b.SetCertainty(kafkawire.PlainCertain)
 	r := w.commit(w.groups[tp], fsm.AppendCommand(tp, b))[0]
 	w.dealt(w.groups[tp])
 
