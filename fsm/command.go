@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 
 	"lockstep/fsm/codec"
 	"lockstep/fsm/partlog"
@@ -159,6 +160,14 @@ func DecodeEntry(data []byte) (elapsedMs uint32, cmds []Command, err error) {
 		rest = rest[1+n+int(size):]
 	}
 	return uint32(e), cmds, nil
+}
+
+// HasOnlyRecords reports whether an entry does nothing but append batches.
+func HasOnlyRecords(entry []byte) bool {
+	_, cmds, err := DecodeEntry(entry)
+	return err == nil && !slices.ContainsFunc(cmds, func(c Command) bool {
+		return c.Kind != KindAppend && c.Kind != KindAppendMerged && c.Kind != KindAppendInTransaction
+	})
 }
 
 // Open creates partitions of a topic in a group. Partitions that are open already stay as

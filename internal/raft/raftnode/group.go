@@ -186,7 +186,7 @@ func (g *Group) filterConfig(s *stores, log raft.LogStore) filter.Config {
 	cfg := g.n.cfg
 	return filter.Config{
 		Group: g.ID, Self: g.n.serverID(), Log: log, Logger: g.log, ElectionTimeout: cfg.Timing.ElectionTimeout,
-		Pipeline:      pipeline.Config{MaxEntries: cfg.Appends.Entries, FillBytes: cfg.Appends.FillBytes, Entry: g.storedEntry},
+		Pipeline:      pipeline.Config{MaxEntries: cfg.Appends.Entries, FillBytes: cfg.Appends.FillBytes, Entry: g.storedEntry, IsAwaited: g.isAwaited},
 		FlushTerm:     s.ballot.Flush,
 		VotedRecently: func(term uint64) bool { return g.votedRecently(s, term) },
 		OnVote:        g.noteVote,

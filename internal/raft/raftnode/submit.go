@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
@@ -132,6 +133,11 @@ func (g *Group) SendCommit() {
 	if i := g.running.Load(); i != nil {
 		i.trans.SendCommit()
 	}
+}
+
+// isAwaited reports whether somebody may wait for a follower to apply an entry. Where nodes have racks, consumers read from followers.
+func (g *Group) isAwaited(e *raft.Log) bool {
+	return g.n.cfg.Self.Rack != "" || e.Type != raft.LogCommand || !fsm.HasOnlyRecords(e.Data)
 }
 
 // handleSubmit serves transport.MethodSubmit.

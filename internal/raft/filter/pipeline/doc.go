@@ -7,8 +7,8 @@
 // included. If the leader crashes between sending and writing, its followers have an entry that it does not have. That is safe,
 // because the node never leads in that term again.
 //
-// The commit index travels with the next entry, or after raft.commit_timeout, or at once if a follower is known to wait for it. A
-// follower that already has it is told again every second, and after a request to it has failed.
+// The commit index travels with a later entry (commitindex.go), or after raft.commit_timeout, or at once if a follower is known to
+// wait for it. A follower that already has it is told again every second, and after a request to it has failed.
 //
 // Raft limits a request by its number of entries, not by bytes. The pipeline splits a request that exceeds MaxBytes. It also adds
 // the following entries to a small request, unless raft.max_append_entries is set. After a timeout it fills requests to a quarter

@@ -17,6 +17,8 @@ type Config struct {
 	FillBytes int
 	// Entry returns an entry that the leader has on disk, or nil. It is needed only with FillBytes.
 	Entry func(index uint64) *raft.Log
+	// IsAwaited reports whether somebody may wait for a follower to apply an entry. nil means that this holds for every entry.
+	IsAwaited func(*raft.Log) bool
 }
 
 // Leader holds the open pipelines of a Raft group. Any goroutine may call its methods.

@@ -47,9 +47,10 @@ type Pipeline struct {
 	// Guarded by leader.mu.
 	next        raft.AppendEntriesRequest // what is queued; its Term is 0 before Raft's first request
 	queuedBytes int
-	due         bool     // next is sent even without entries
-	taken       uint64   // the number of requests taken from the queue
-	sentCommit  uint64   // the last commit index that the follower could use; 0: the follower may have forgotten it
+	due         bool   // next is sent even without entries
+	taken       uint64 // the number of requests taken from the queue
+	sentCommit  uint64 // the last commit index that the follower could use; 0: the follower may have forgotten it
+	shown       shownCommit
 	reported    uint64   // Raft knows that the follower has the log up to here
 	response    response // the newest
 	waiting     []*future
@@ -213,6 +214,8 @@ func (p *Pipeline) take() (r request, ok bool) {
 		return r, false
 	}
 	req := p.leader.cut(&p.next, p.reported+p.leader.commitAhead())
+	now := time.Now()
+	req.LeaderCommitIndex = p.commitFor(&req, now)
 	p.next.Entries = slices.Clone(p.next.Entries)
 	for _, e := range req.Entries {
 		p.queuedBytes -= len(e.Data)
@@ -220,7 +223,7 @@ func (p *Pipeline) take() (r request, ok bool) {
 	p.due = p.due && len(p.next.Entries) > 0
 	p.taken++
 	p.sentCommit = min(req.LeaderCommitIndex, lastIndex(&req))
-	return request{&req, p.taken, time.Now()}, true
+	return request{&req, p.taken, now}, true
 }
 
 // read receives the follower's responses.

@@ -1,7 +1,0 @@
-//go:build !linux
-
-package logend
-
-import "os"
-
-func stopAccessTimes(*os.File) {}
