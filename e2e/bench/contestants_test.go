@@ -43,11 +43,11 @@ var nativeSettings = []string{"broker.heartbeat.interval.ms=2000",
 
 // wake gives a side its turn, and starts it if this is its first. The nodes of the others are
 // stopped meanwhile, since their heartbeats would take CPU from it. Idle brokers stay: both
-// clusters have three, and a stopped one would lose its session. Two builds do not stop each other: the
-// elections afterwards would take longer than their short samples.
+// clusters have three, and a stopped one would lose its session. Two builds that are compared alone
+// do not stop each other: the elections afterwards would take longer than their short samples.
 func (b *bench) wake(key string) *side {
-	for _, s := range b.sides {
-		if key != report.Lockstep && key != report.Older && s.Cluster != nil && !s.frozen {
+	for other, s := range b.sides {
+		if other != key && !b.twoBuilds() && s.Cluster != nil && !s.frozen {
 			b.must(signalAll(s.proxies(), syscall.SIGSTOP))
 			s.frozen = true
 		}
@@ -121,8 +121,13 @@ func (b *bench) jvm() []string {
 // lockstep is a cluster of a build, with brokers of its own.
 func lockstep(t *testing.T, name string, build *harness.Program, jvm ...string) *harness.Contestant {
 	t.Helper()
-	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: build, Dir: filepath.Join(harness.RunDir(t), name),
-		Prepare: func(t *testing.T, n *harness.Node) { prepareNode(t, n, jvm...) }})
+	prepare := func(t *testing.T, n *harness.Node) {
+		prepareNode(t, n, jvm...)
+		if name == report.Lockstep && os.Getenv("E2E_FOLLOW") == "true" { // a follower fetches its copies too
+			n.Settings = append(n.Settings, byProduce)
+		}
+	}
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: build, Dir: filepath.Join(harness.RunDir(t), name), Prepare: prepare})
 	return &harness.Contestant{Name: name, Seeds: c.Bootstrap(), Cluster: c, Copies: 3}
 }
 
