@@ -40,7 +40,7 @@ func TestBrokersFollowTheirNodes(t *testing.T) {
 	zstd := []kgo.Opt{kgo.ProducerBatchCompression(kgo.ZstdCompression())}
 	s := &nodes{c, t, harness.StartWorkloadWith(t, zstd, c.Bootstrap(), orders, partitions, 20*time.Millisecond, "p1", "p2")}
 
-	for _, step := range []func(){s.turnOn, s.transactions, s.oldConsumer, s.deleteRecords, s.extend, s.createOnBroker,
+	for _, step := range []func(){s.turnOn, s.transactions, s.abortsInOneCatchUp, s.oldConsumer, s.deleteRecords, s.extend, s.createOnBroker,
 		s.restartNode, s.killBroker, s.goOnAlone, s.pauseNode, s.turnOff} {
 		began := time.Now()
 		step()
@@ -58,6 +58,14 @@ func TestBrokersFollowTheirNodes(t *testing.T) {
 	}
 	for _, n := range c.Nodes {
 		s.wantNoTruncation(n.Broker)
+	}
+	s.leave()
+}
+
+func (s *nodes) leave() {
+	s.Node(1).Must(s.t, "leave", "--end-transactions")
+	for _, n := range s.Nodes {
+		s.must(n.Broker.NoTraceOfNode(s.t.Context()))
 	}
 }
 
@@ -128,6 +136,11 @@ func (s *nodes) turnOn() {
 }
 
 func (s *nodes) turnOff() {
+	// The node was interrupted after it had assigned itself a partition, and before it joined the ISR.
+	const topic = "joining"
+	b := s.Node(2).Broker
+	s.assignOnBroker(b, topic)
+
 	s.restartWith(s.Node(2), false)
 	s.await("the broker's own metadata", s.Node(2).Broker.NoTraceOfNode)
 }

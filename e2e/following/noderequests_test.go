@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"lockstep/e2e/harness"
+	"lockstep/kafkawire"
 )
 
 // This file has the requests that a follower handles in another way than a leader.
@@ -119,4 +120,68 @@ func (s *nodes) createOnBroker() {
 	s.WaitLed(topic, 4)
 	s.ledBy(n, topic, true)
 	s.ledBy(n, orders, true)
+}
+
+// assignOnBroker creates a topic on a broker, and begins a reassignment to its node that never finishes.
+func (s *nodes) assignOnBroker(b *harness.Broker, topic string) {
+	ctx := s.t.Context()
+	alone := []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{int32(b.NodeID)}}}
+	created, err := harness.RawCall[*kmsg.CreateTopicsResponse](ctx, b.Addr(), &kmsg.CreateTopicsRequest{Version: 5, TimeoutMillis: 30_000,
+		Topics: []kmsg.CreateTopicsRequestTopic{{Topic: topic, NumPartitions: -1, ReplicationFactor: -1, ReplicaAssignment: alone}}})
+	s.must(err)
+	s.must(kerr.ErrorForCode(created.Topics[0].ErrorCode))
+
+	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
+	both := []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: []int32{kafkawire.LeaderEndpointID, int32(b.NodeID)}}}
+	req.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: topic, Partitions: both}}
+	assigned, err := harness.RawCall[*kmsg.AlterPartitionAssignmentsResponse](ctx, b.Addr(), req)
+	s.must(err)
+	s.must(kerr.ErrorForCode(assigned.Topics[0].Partitions[0].ErrorCode))
+}
+
+// abortsInOneCatchUp offers a broker, all at once, two aborted transactions of a producer and the beginning of another producer's.
+// A read_committed Fetch that ends inside the second must name that one too.
+func (s *nodes) abortsInOneCatchUp() {
+	const topic, batches, size = "refunds", 8, 8 << 10
+	ctx := s.t.Context()
+	s.CreateTopic(s.Node(1), topic, 1)
+	meta, err := harness.Metadata(ctx, s.Bootstrap()[0], topic)
+	s.must(err)
+	late := s.Node(int(meta.Topics[0].Partitions[0].Leader)%len(s.Nodes) + 1)
+	s.ledBy(late, topic, true)
+
+	produce := func(cl *kgo.Client, count int) {
+		s.must(cl.BeginTransaction())
+		for range count {
+			s.must(cl.ProduceSync(ctx, &kgo.Record{Topic: topic, Value: make([]byte, size)}).FirstErr())
+		}
+	}
+	plain := kgo.ProducerBatchCompression(kgo.NoCompression())
+	first, second := s.client(kgo.TransactionalID("first"), plain), s.client(kgo.TransactionalID("second"), plain)
+	produce(second, 1) // from now on the producers have different ids on the brokers
+	produce(first, 1)
+	s.must(first.EndTransaction(ctx, kgo.TryCommit))
+	s.must(second.EndTransaction(ctx, kgo.TryCommit))
+	s.WaitBrokersHold(s.Nodes, topic, map[int32]int64{0: 4})
+
+	late.StopProxy(s.t)
+	for _, count := range []int{1, batches} {
+		produce(first, count)
+		s.must(first.EndTransaction(ctx, kgo.TryAbort))
+	}
+	produce(second, 1)
+	s.must(second.EndTransaction(ctx, kgo.TryCommit))
+	late.StartProxy(s.t)
+	s.WaitBrokersHold(s.Nodes, topic, map[int32]int64{0: 4 + 2 + batches + 1 + 2})
+
+	from := kmsg.NewFetchRequestTopicPartition()
+	from.FetchOffset, from.PartitionMaxBytes = 4, 4*size
+	req := kmsg.NewPtrFetchRequest()
+	req.Version, req.IsolationLevel = 11, 1
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{from}}}
+	resp, err := harness.RawCall[*kmsg.FetchResponse](ctx, late.Broker.Addr(), req)
+	s.must(err)
+	if p := resp.Topics[0].Partitions[0]; p.ErrorCode != 0 || len(p.AbortedTransactions) != 2 {
+		s.t.Errorf("the broker names the aborted transactions %+v, with the error %d; want those at the offsets 4 and 6", p.AbortedTransactions, p.ErrorCode)
+	}
 }

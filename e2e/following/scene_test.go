@@ -1,7 +1,7 @@
 //go:build e2e
 
-// Package following tries on plain Kafka, without a node, whether a broker can get its records as the follower of a second broker
-// that is not Kafka. README.md has the results.
+// Package following tests a broker that gets its records as the follower of a second broker that is not Kafka. That is a node in
+// TestBrokersFollowTheirNodes, and the test itself in the others. README.md has the results.
 package following
 
 import (

@@ -99,19 +99,17 @@ func (a *Admin) passLeadership(ctx context.Context, partitions []Partition) erro
 	for i := range meta.Topics {
 		steps.add(&meta.Topics[i], wanted)
 	}
+	// The assignment goes first, because RemoveEndpoint finds a topic by it.
+	refusal := a.reassign(ctx, steps.assign, placement{brokerID: brokerID}.replicas(true))
 	refused, err := a.configureAll(ctx, steps.configure)
 	if err != nil {
 		return err
 	}
-	var refusal error
 	for name, why := range refused { // without the config, the broker might never lead again
 		refusal = fmt.Errorf("set %s for topic %s: %w", uncleanElections, name, why)
 		delete(steps.join, name)
 	}
-	steps.assign = slices.DeleteFunc(steps.assign, func(p partitionKey) bool { return refused[p.topic] != nil })
-
-	followed := placement{brokerID: brokerID}.replicas(true)
-	return cmp.Or(refusal, a.reassign(ctx, steps.assign, followed), a.joinISR(ctx, steps.join), a.elect(ctx, preferredElection, steps.elect))
+	return cmp.Or(refusal, a.joinISR(ctx, steps.join), a.elect(ctx, preferredElection, steps.elect))
 }
 
 // add assigns all partitions of a topic, and not only the wanted ones. Kafka cannot extend a topic whose partitions have different
@@ -158,6 +156,9 @@ func (a *Admin) configureAll(ctx context.Context, changes []topicChange) (refuse
 	maps.DeleteFunc(refused, func(_ string, err error) bool { return err == nil || errors.Is(err, ErrNoTopic) })
 	return refused, nil
 }
+
+// cancelReassignment takes the place of the new replicas.
+var cancelReassignment []int32
 
 func (a *Admin) reassign(ctx context.Context, partitions []partitionKey, replicas []int32) (failure error) {
 	for part := range slices.Chunk(partitions, maxChangeRecords) {
@@ -253,7 +254,7 @@ func (a *Admin) elect(ctx context.Context, electionType int8, partitions []parti
 // stepError returns nil for a code that only says that the metadata has changed since it was read.
 func stepError(step, topic string, partition int32, code int16, message *string) error {
 	err := codeError(code, message)
-	if !endsWait(err) || code == kerr.ElectionNotNeeded.Code {
+	if !endsWait(err) || code == kerr.ElectionNotNeeded.Code || code == kerr.NoReassignmentInProgress.Code {
 		return nil
 	}
 	return fmt.Errorf("%s %s/%d: %w", step, topic, partition, err)

@@ -102,7 +102,7 @@ func (a *Admin) returnTopics(ctx context.Context, names []string) (done bool, er
 	}
 
 	var configs []topicChange
-	var assigned, leaderless []partitionKey
+	var assigned, joining, leaderless []partitionKey
 	all := make(map[string][]int32)
 	for _, t := range meta.Topics {
 		if t.Topic == nil || t.ErrorCode != 0 {
@@ -113,6 +113,9 @@ func (a *Admin) returnTopics(ctx context.Context, names []string) (done bool, er
 			all[*t.Topic] = append(all[*t.Topic], p.Partition)
 			if slices.Contains(p.Replicas, kafkawire.LeaderEndpointID) {
 				assigned = append(assigned, partitionKey{*t.Topic, p.Partition})
+			}
+			if p.Leader == brokerID && len(p.Replicas) > 1 {
+				joining = append(joining, partitionKey{*t.Topic, p.Partition})
 			}
 			if p.Leader < 0 {
 				leaderless = append(leaderless, partitionKey{*t.Topic, p.Partition})
@@ -129,6 +132,10 @@ func (a *Admin) returnTopics(ctx context.Context, names []string) (done bool, er
 		return err == nil && !ends.hasNotLeader(), err
 	}
 	if _, err := a.configureAll(ctx, configs); err != nil {
+		return false, err
+	}
+	// From Kafka 4.3 on, a reassignment keeps the additions of an unfinished one, and would wait for the endpoint to join the ISR.
+	if err := a.reassign(ctx, joining, cancelReassignment); err != nil {
 		return false, err
 	}
 	return false, cmp.Or(a.reassign(ctx, assigned, []int32{brokerID}), a.elect(ctx, uncleanElection, leaderless))

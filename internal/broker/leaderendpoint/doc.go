@@ -9,7 +9,7 @@
 //
 // endpoint.go decides whether the broker follows, and registers. listeners.go says which brokers can, and proof.go tests each one.
 // session.go is what the applier uses. fetcher.go serves a connection of the broker, and response.go builds its responses.
-// leadership.go gets the partitions that the broker leads.
+// leadership.go gets the partitions that the broker leads, and release.go gives them back.
 //
 // # Invariants
 //

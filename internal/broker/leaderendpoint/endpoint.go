@@ -1,6 +1,7 @@
 package leaderendpoint
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,11 +43,14 @@ type Endpoint struct {
 	state    watch.Value[broker.Following] // zero until it is decided for the running broker
 	mayLead  atomic.Bool
 	releases chan release
+	hasLeft  atomic.Bool   // see Leave
+	stalled  chan struct{} // signalled when the broker has not fetched a partition for no known reason; capacity 1
 
 	// Only the goroutine of Run uses these.
 	listener   *listener   // nil before the first registration, and after the endpoint is withdrawn
 	heartbeats *heartbeats // nil unless the endpoint is registered
 	proved     bool        // the broker has followed this process, or an earlier one
+	renewed    time.Time   // when the leader epochs were last raised because of a stalled partition
 }
 
 // Disabled is the state of an endpoint that is not enabled.
@@ -56,7 +60,7 @@ var Disabled = broker.Following{Reason: "broker.follow is false"}
 func New(cfg Config) *Endpoint {
 	cfg.Broker = cfg.Broker.WithDefaults()
 	log := cfg.Broker.Logger
-	return &Endpoint{cfg: cfg, log: log, server: newServer(cfg.Broker.Linger, log), releases: make(chan release)}
+	return &Endpoint{cfg: cfg, log: log, server: newServer(cfg.Broker.Linger, log), releases: make(chan release), stalled: make(chan struct{}, 1)}
 }
 
 // State says whether the broker follows. It is zero while the node finds that out, as after each start of the broker.
@@ -160,6 +164,16 @@ func (e *Endpoint) establish(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 
+	for range watch.Retries(ctx, 100*time.Millisecond, 5*time.Second) {
+		err = e.registerAndProve(ctx)
+		if _, isFinal := errors.AsType[unsuitable](err); err == nil || isFinal || !e.proved {
+			return err
+		}
+	}
+	return cmp.Or(err, context.Cause(ctx))
+}
+
+func (e *Endpoint) registerAndProve(ctx context.Context) error {
 	found, err := e.prepare(ctx)
 	if err != nil {
 		return err
@@ -179,6 +193,8 @@ func (e *Endpoint) checkNode() error {
 	switch p := e.cfg.Profile(); {
 	case !e.cfg.Enabled:
 		return unsuitable(Disabled.Reason)
+	case e.hasLeft.Load():
+		return unsuitable("lockstep leave has prepared it to run alone; if the cluster goes on, restart the node")
 	case p.AppendMode != broker.Pipelined || p.Reason != "" || len(p.RefusedCodecs) > 0:
 		return unsuitable("it has not passed the examination as Apache Kafka does")
 	}
@@ -209,53 +225,6 @@ func (e *Endpoint) prepare(ctx context.Context) (found listeners, err error) {
 		return found, err
 	}
 	return found, admin.CreateCoordinatorTopics(ctx, settings)
-}
-
-// lead returns when the endpoint must register again, or ctx ends.
-func (e *Endpoint) lead(ctx context.Context) {
-	e.log.Info("the broker follows its node", "address", e.listener.address)
-	e.state.Set(broker.Following{Active: true})
-	select {
-	case <-ctx.Done():
-	case <-e.heartbeats.failed:
-		e.state.Set(broker.Following{})
-	case r := <-e.releases:
-		e.state.Set(broker.Following{})
-		e.stopHeartbeats()
-		e.server.refuseSessions(errWithdrawn)
-		ctx, cancel := context.WithTimeout(ctx, laterProofWithin)
-		defer cancel()
-		err := e.cfg.Admin.UnregisterEndpoint(ctx)
-		if err == nil {
-			err = e.cfg.Admin.ReturnTopics(ctx, r.topics)
-		}
-		r.done <- err
-	}
-}
-
-// release asks for the broker to lead some topics.
-type release struct {
-	topics []string
-	done   chan error // capacity 1
-}
-
-// Release makes the broker the only replica of some topics, until a session asks for one of their partitions. Kafka can elect a
-// replica outside the ISR only if there is no leader, so all sessions end, and their partitions are taken back afterwards.
-func (e *Endpoint) Release(ctx context.Context, topics ...string) error {
-	r := release{topics, make(chan error, 1)}
-	for {
-		state, changed := e.state.Changed()
-		if state.Reason != "" {
-			return nil // the broker leads everything
-		}
-		select {
-		case e.releases <- r:
-			return <-r.done
-		case <-changed:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-	}
 }
 
 // withdraw returns true when the broker leads all its partitions, and false if ctx ends first.

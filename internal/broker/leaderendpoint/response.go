@@ -132,9 +132,12 @@ func (f *fetcher) encodeResponse(frame *broker.Frame, correlationID int32) {
 }
 
 // take removes as many batches as fit into the response. The response's first batch may have any size.
+//
+// Nothing follows an abort. A follower indexes an abort with the transactions that are open after the whole response. With such an
+// entry, it would not tell read_committed consumers of the producer's later aborts.
 func (s *Session) take(p *partition, room *int) []Batch {
 	n := 0
-	for ; n < len(s.unsent); n++ {
+	for isLast := false; n < len(s.unsent) && !isLast; n++ {
 		b := &s.unsent[n]
 		isTooLarge := b.size() > *room && *room < maxResponseBytes
 		if isTooLarge || n > 0 && b.End-s.unsent[0].Base > maxResponseOffsets {
@@ -142,6 +145,7 @@ func (s *Session) take(p *partition, room *int) []Batch {
 		}
 		*room -= b.size()
 		p.sentEnd = b.End
+		isLast = b.IsAbort
 	}
 
 	taken := s.unsent[:n]

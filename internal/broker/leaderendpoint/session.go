@@ -1,6 +1,7 @@
 package leaderendpoint
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ type Batch struct {
 	Base, End int64
 	Head      [kafkawire.BatchHeaderLen]byte
 	Body      []byte // it must not change any more
+	IsAbort   bool   // it is the marker of an aborted transaction
 }
 
 func (b *Batch) size() int { return len(b.Head) + len(b.Body) }
@@ -42,6 +44,7 @@ type Session struct {
 var (
 	errClosed     = errors.New("the session is closed")
 	errNotFetched = errors.New("the broker has stopped fetching the partition")
+	errStalled    = errors.New("the node leads it, and the broker's own log may say why it is not fetched")
 	errNotStored  = errors.New("the broker has not stored the batches that it has fetched")
 )
 
@@ -57,7 +60,12 @@ func (e *Endpoint) Open(ctx context.Context, p broker.Partition, wake chan<- str
 	if !isFollowed {
 		return nil, nil
 	}
-	return e.server.open(ctx, p, wake)
+
+	session, err := e.server.open(ctx, p, wake)
+	if errors.Is(err, errStalled) {
+		watch.Signal(e.stalled)
+	}
+	return session, err
 }
 
 func (s *server) open(ctx context.Context, p broker.Partition, wake chan<- struct{}) (*Session, error) {
@@ -71,8 +79,8 @@ func (s *server) open(ctx context.Context, p broker.Partition, wake chan<- struc
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	session.end(errClosed)
-	if s.obstacle != nil && ctx.Err() != nil {
-		err = fmt.Errorf("%w: %w", err, s.obstacle)
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = fmt.Errorf("%w: %w", err, cmp.Or(s.obstacle, errStalled))
 	}
 	return nil, fmt.Errorf("wait for the broker to fetch the partition from its node: %w", err)
 }

@@ -80,6 +80,18 @@ func TestBatchesAreStoredOnlyByTheNextRequest(t *testing.T) {
 	})
 }
 
+func TestAbortEndsThePartitionsBatchesInAResponse(t *testing.T) {
+	inScene(t, func(s *scene) {
+		abort := batchAt(s.t, 11, 10)
+		abort.IsAbort = true
+		s.session.Offer([]Batch{batchAt(s.t, 10, 10), abort, batchAt(s.t, 12, 10)}, false)
+		s.next()
+		s.wantStored(12, nil)
+		s.next()
+		s.wantStored(13, nil)
+	})
+}
+
 func TestSessionOpensAfterTheFollowerHasAHighWatermark(t *testing.T) {
 	inScene(t, func(s *scene) {
 		other := broker.Partition{TopicID: [16]byte{2}, Topic: "payments"}

@@ -46,6 +46,7 @@ type laneState struct {
 	refusal   laneRefusal
 
 	brokerFetches bool // the newest connection has a fetchWriter
+	produces      bool // it has a produceWriter
 }
 
 // laneCondition is the state of a lane's replica, with a reason for operators. A lane is Opening, Connecting, Copying, Ready, Refused,

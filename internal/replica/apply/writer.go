@@ -23,26 +23,34 @@ type writer interface {
 
 // chooseWriter lets the broker fetch the partition if it follows its node.
 func (conn *connection) chooseWriter(ctx context.Context) error {
-	l := conn.p.l
-	var session FollowerSession
-	if endpoint := l.a.cfg.Endpoint; endpoint != nil {
-		bound, _ := l.a.topics.Binding(l.tp.Topic)
-		opening, cancel := conn.permit.Context(ctx)
-		defer cancel()
-		var err error
-		if session, err = endpoint.Open(opening, broker.Partition{TopicID: bound.UUID, Topic: l.name, Index: l.tp.Partition}, l.requests.wake); err != nil {
-			return err
-		}
+	session, err := conn.openSession(ctx)
+	if err == nil && session == nil { // SwitchToFetching may have passed the lane just before it was noted as one that produces
+		session, err = conn.openSession(ctx)
 	}
-
 	conn.writer = produceWriter{conn}
 	if session != nil {
 		conn.writer = &fetchWriter{conn: conn, session: session}
 	}
+	return err
+}
+
+// openSession returns nil if the broker does not follow its node.
+func (conn *connection) openSession(ctx context.Context) (session FollowerSession, err error) {
+	l := conn.p.l
+	if endpoint := l.a.cfg.Endpoint; endpoint != nil {
+		bound, _ := l.a.topics.Binding(l.tp.Topic)
+		opening, cancel := conn.permit.Context(ctx)
+		defer cancel()
+		if session, err = endpoint.Open(opening, broker.Partition{TopicID: bound.UUID, Topic: l.name, Index: l.tp.Partition}, l.requests.wake); err != nil {
+			return nil, err
+		}
+	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.brokerFetches = session != nil
-	return nil
+	l.produces = session == nil
+	return session, nil
 }
 
 // produceWriter writes with Produce and WriteTxnMarkers requests. See pipe.go and markers.go.
@@ -74,7 +82,7 @@ const switchWithin = 5 * time.Second
 func (a *Applier) SwitchToFetching(ctx context.Context) {
 	produces := func(l *lane) bool {
 		s := l.view()
-		return s.compared() && !s.brokerFetches
+		return s.produces && !s.inactive()
 	}
 	topics := make(map[uint64]bool)
 	for _, l := range a.allLanes() {

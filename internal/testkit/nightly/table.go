@@ -59,6 +59,7 @@ func table(root fs.FS) ([]step, error) {
 		// Short schedules meet more orders of faults in the same time. Each has a seed of its own.
 		each([]string{"1", "2"}, step{"chaos/kafka/%", 6 * minute, kafka, "make chaos SEED=$((SEED + %000)) DURATION=2m BROKER=kafka"}),
 		each([]string{"1", "2"}, step{"chaos/segments/%", 7 * minute, kafka, "make chaos SEED=$((SEED + %250)) DURATION=2m BROKER=kafka SEGMENTS=1"}),
+		each([]string{"1", "2"}, step{"chaos/following/%", 6 * minute, kafka, "E2E_FOLLOW=true make chaos SEED=$((SEED + %750)) DURATION=2m BROKER=kafka"}),
 		each([]string{"1", "2"}, step{"chaos/kafka-witness/%", 6 * minute, kafka, "make chaos SEED=$((SEED + %500)) DURATION=2m BROKER=kafka WITNESS=1"}),
 		[]step{
 			{"chaos/embedded-witness", 6 * minute, "", "make chaos SEED=$SEED DURATION=2m WITNESS=1"},
@@ -296,6 +297,7 @@ var longer = map[string]time.Duration{
 	"TestEveryRepairLoadsSegments": 5, "TestKillsDuringALoad": 12, "TestPowerCutDuringALoad": 6,
 	"TestCleanersRaiseNoAlarm": 12, "TestHoleInACompactedLog": 3, "TestFullStopKeepsEverything": 4,
 	"TestFloatingThroughAnUpgrade": 4, "TestFloatingDoesNoHarm": 3, "TestRefillReadsEachLogOnce": 7, "TestAcknowledgementAtTheCommit": 3,
+	"TestKafkaAcceptsCompressedBatches": 4, "TestBrokersFollowTheirNodes": 3,
 }
 
 func (t *tree) e2eSteps() (steps []step) {
