@@ -13,11 +13,9 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"runtime/debug"
 	"sync"
 
 	"github.com/hashicorp/raft"
-	"golang.org/x/sys/unix"
 )
 
 // File is the name of the file that holds the note, an index that the log has reached. Its format is: index 8 | CRC-32 4,
@@ -30,8 +28,6 @@ const noteLen = 12
 type Log struct {
 	raft.LogStore
 	file *os.File
-	// mapped is the file's memory. Two system calls for each entry would cost a quarter as much as storing it.
-	mapped []byte
 
 	// OnOverwritten is called if another process has changed the note, as when it copies an older data_dir over this one. That
 	// keeps the inodes, so only the content shows it. Set it before the first write.
@@ -48,38 +44,16 @@ func Open(dir string, log raft.LogStore) (*Log, error) {
 	if err != nil {
 		return nil, err
 	}
+	stopAccessTimes(file)
 	var raw [noteLen]byte
 	if _, err := file.ReadAt(raw[:], 0); err != nil && !errors.Is(err, io.EOF) {
 		return nil, errors.Join(err, file.Close())
 	}
-	mapped, err := mapNote(file, raw)
-	if err != nil {
-		return nil, errors.Join(err, file.Close())
-	}
-	l := &Log{LogStore: log, file: file, mapped: mapped, OnOverwritten: func(string) {}, raw: raw}
+	l := &Log{LogStore: log, file: file, OnOverwritten: func(string) {}, raw: raw}
 	if end := binary.BigEndian.Uint64(raw[:]); raw == encode(end) {
 		l.end = end
 	}
 	return l, nil
-}
-
-// mapNote first gives the file its full size. raw is what the file holds.
-func mapNote(file *os.File, raw [noteLen]byte) ([]byte, error) {
-	if info, err := file.Stat(); err != nil {
-		return nil, err
-	} else if info.Size() < noteLen {
-		if _, err := file.WriteAt(raw[:], 0); err != nil {
-			return nil, err
-		}
-	}
-	return unix.Mmap(int(file.Fd()), 0, noteLen, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
-}
-
-// copyMapped reports false if the kernel refuses the mapped memory, because the file was emptied or its disk has failed.
-func copyMapped(to, from []byte) (ok bool) {
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	defer func() { _ = recover() }()
-	return copy(to, from) == noteLen
 }
 
 func encode(end uint64) (raw [noteLen]byte) {
@@ -89,13 +63,7 @@ func encode(end uint64) (raw [noteLen]byte) {
 }
 
 // Close closes the note, not the log.
-func (l *Log) Close() error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	mapped := l.mapped
-	l.mapped = nil
-	return errors.Join(unix.Munmap(mapped), l.file.Close())
-}
+func (l *Log) Close() error { return l.file.Close() }
 
 // End returns an index that the log has reached.
 func (l *Log) End() uint64 {
@@ -106,31 +74,18 @@ func (l *Log) End() uint64 {
 
 // Lower lowers the note to end, and syncs it.
 func (l *Log) Lower(end uint64) error {
-	if err := l.note(end, l.writeFile); err != nil {
+	if err := l.note(end); err != nil {
 		return err
 	}
 	return l.file.Sync()
 }
 
-func (l *Log) writeFile(raw [noteLen]byte) error {
-	_, err := l.file.WriteAt(raw[:], 0)
-	return err
-}
-
-// writeMapped leaves a failure to the system call, which names its cause.
-func (l *Log) writeMapped(raw [noteLen]byte) error {
-	if copyMapped(l.mapped, raw[:]) {
-		return nil
-	}
-	return l.writeFile(raw)
-}
-
-func (l *Log) note(end uint64, write func([noteLen]byte) error) error {
+func (l *Log) note(end uint64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.compare()
 	raw := encode(end)
-	if err := write(raw); err != nil {
+	if _, err := l.file.WriteAt(raw[:], 0); err != nil {
 		return fmt.Errorf("record the end of the raft log: %w", err)
 	}
 	l.end = end
@@ -149,10 +104,6 @@ func (l *Log) Check() {
 // reports a failed disk. The caller holds mu.
 func (l *Log) compare() {
 	var raw [noteLen]byte
-	if copyMapped(raw[:], l.mapped) && raw == l.raw {
-		return
-	}
-	raw = [noteLen]byte{}
 	if _, err := l.file.ReadAt(raw[:], 0); (err == nil || errors.Is(err, io.EOF)) && raw != l.raw {
 		l.OnOverwritten(l.file.Name())
 	}
@@ -166,7 +117,7 @@ func (l *Log) StoreLogs(es []*raft.Log) error {
 	if err := l.LogStore.StoreLogs(es); err != nil || len(es) == 0 {
 		return err
 	}
-	return l.note(es[len(es)-1].Index, l.writeMapped)
+	return l.note(es[len(es)-1].Index)
 }
 
 // DeleteRange implements raft.LogStore.

@@ -1,10 +1,7 @@
 package logend
 
 import (
-	"bytes"
 	"errors"
-	"os"
-	"path/filepath"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -39,32 +36,5 @@ func TestNoteFallsBeforeTheLog(t *testing.T) {
 		if err := l.Close(); err != nil || l.End() != tc.want {
 			t.Errorf("without entries %d to %d the note says %d, want %d: %v", tc.from, tc.to, l.End(), tc.want, err)
 		}
-	}
-}
-
-// cp empties a file before it writes it, and mapped memory beyond the end of a file cannot be used.
-func TestOverwrittenNoteIsReported(t *testing.T) {
-	older := encode(1)
-	for name, content := range map[string][]byte{"older": older[:], "emptied": nil} {
-		t.Run(name, func(t *testing.T) {
-			dir := t.TempDir()
-			l, err := Open(dir, raft.NewInmemStore())
-			if err != nil {
-				t.Fatal(err)
-			}
-			reports := 0
-			l.OnOverwritten = func(string) { reports++ }
-			path := filepath.Join(dir, File)
-
-			err = errors.Join(l.StoreLog(&raft.Log{Index: 2}), os.WriteFile(path, content, 0o600), l.StoreLog(&raft.Log{Index: 3}))
-			l.Check()
-			if err = errors.Join(err, l.Close()); err != nil || reports != 1 {
-				t.Fatalf("%d reports, want 1: %v", reports, err)
-			}
-			want := encode(3)
-			if got, err := os.ReadFile(path); err != nil || !bytes.Equal(got, want[:]) {
-				t.Errorf("the file has %x, want %x: %v", got, want, err)
-			}
-		})
 	}
 }

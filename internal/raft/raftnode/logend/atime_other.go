@@ -1,0 +1,7 @@
+//go:build !linux
+
+package logend
+
+import "os"
+
+func stopAccessTimes(*os.File) {}
