@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"lockstep/configs"
 	"lockstep/internal/adopt"
@@ -41,7 +40,7 @@ func (n *Node) connectParts(cfg parts.Config) {
 // handBackSettings undoes what nodes have set on the broker's topics, and what earlier releases set on the broker.
 func (n *Node) handBackSettings(ctx context.Context) (busy []string, err error) {
 	if err := n.broker.endpoint.Leave(ctx); err != nil {
-		return nil, fmt.Errorf("give the broker the leadership of its partitions: %w", err)
+		return nil, err
 	}
 	busy, err = n.replicas.topics.HandBack(ctx, n.broker, n.applier.Replicas().Idle)
 	return busy, errors.Join(err, n.broker.RestoreProducerExpiry(ctx))

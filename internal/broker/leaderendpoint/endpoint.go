@@ -43,7 +43,8 @@ type Endpoint struct {
 	state    watch.Value[broker.Following] // zero until it is decided for the running broker
 	mayLead  atomic.Bool
 	releases chan release
-	hasLeft  atomic.Bool   // see Leave
+	left     chan struct{} // closed by leave
+	leave    func()
 	stalled  chan struct{} // signalled when the broker has not fetched a partition for no known reason; capacity 1
 
 	// Only the goroutine of Run uses these.
@@ -59,8 +60,10 @@ var Disabled = broker.Following{Reason: "broker.follow is false"}
 // New returns an endpoint that decides nothing until Run.
 func New(cfg Config) *Endpoint {
 	cfg.Broker = cfg.Broker.WithDefaults()
-	log := cfg.Broker.Logger
-	return &Endpoint{cfg: cfg, log: log, server: newServer(cfg.Broker.Linger, log), releases: make(chan release), stalled: make(chan struct{}, 1)}
+	e := &Endpoint{cfg: cfg, log: cfg.Broker.Logger, server: newServer(cfg.Broker), releases: make(chan release), stalled: make(chan struct{}, 1)}
+	e.left = make(chan struct{})
+	e.leave = sync.OnceFunc(func() { close(e.left) })
+	return e
 }
 
 // State says whether the broker follows. It is zero while the node finds that out, as after each start of the broker.
@@ -71,12 +74,28 @@ func (e *Endpoint) MayLead() bool { return e.mayLead.Load() }
 
 // IsFollowed waits until it is decided whether the broker follows.
 func (e *Endpoint) IsFollowed(ctx context.Context) (bool, error) {
-	for state := range watch.Changes(ctx, e.state.Changed) {
-		if state != (broker.Following{}) {
-			return state.Active, nil
+	state, err := e.awaitState(ctx, func(s broker.Following) bool { return s != broker.Following{} })
+	return state.Active, err
+}
+
+// awaitState does not wait for a broker that is down.
+func (e *Endpoint) awaitState(ctx context.Context, isWanted func(broker.Following) bool) (broker.Following, error) {
+	for {
+		state, changed := e.state.Changed()
+		if isWanted(state) {
+			return state, nil
+		}
+		healthChanged := e.cfg.Health.Changed()
+		if !e.cfg.Health.State().Up {
+			return state, errBrokerDown
+		}
+		select {
+		case <-changed:
+		case <-healthChanged:
+		case <-ctx.Done():
+			return state, context.Cause(ctx)
 		}
 	}
-	return false, context.Cause(ctx)
 }
 
 // Run decides whenever the broker comes up, and keeps the endpoint registered. It leaves the registration when it ends, so that a
@@ -138,7 +157,11 @@ func (e *Endpoint) serveBroker(ctx context.Context) {
 		}
 		e.log.Warn("the broker does not follow its node, which writes with Produce requests instead", "error", err,
 			"next", "check the broker's own log; the node tries again", "retry-in", retry)
-		watch.Pause(ctx, retry)
+		select {
+		case <-time.After(retry):
+		case <-e.left:
+		case <-ctx.Done():
+		}
 		retry = min(2*retry, lastRetry)
 	}
 }
@@ -193,7 +216,7 @@ func (e *Endpoint) checkNode() error {
 	switch p := e.cfg.Profile(); {
 	case !e.cfg.Enabled:
 		return unsuitable(Disabled.Reason)
-	case e.hasLeft.Load():
+	case watch.Closed(e.left):
 		return unsuitable("lockstep leave has prepared it to run alone; if the cluster goes on, restart the node")
 	case p.AppendMode != broker.Pipelined || p.Reason != "" || len(p.RefusedCodecs) > 0:
 		return unsuitable("it has not passed the examination as Apache Kafka does")

@@ -69,18 +69,16 @@ func (s *server) serve(ctx context.Context, conn net.Conn) {
 }
 
 func (f *fetcher) serveRequests(ctx context.Context, conn net.Conn) error {
-	if err := conn.SetReadDeadline(time.Now().Add(firstRequestWithin)); err != nil {
-		return err
-	}
 	requests := bufio.NewReader(conn)
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	var frame broker.Frame
-	for isFirst := true; ; isFirst = false {
-		correlationID, req, err := readFetch(requests, f.server.brokerID.Load())
-		if err == nil && isFirst {
-			err = conn.SetReadDeadline(time.Time{})
+	// A fetcher thread that hangs keeps its connection open, so only a deadline ends its sessions.
+	for patience := firstRequestWithin; ; patience = f.server.requestTimeout {
+		if err := conn.SetReadDeadline(time.Now().Add(patience)); err != nil {
+			return err
 		}
+		correlationID, req, err := readFetch(requests, f.server.brokerID.Load())
 		if err == nil {
 			err = f.receive(req)
 		}
@@ -90,6 +88,9 @@ func (f *fetcher) serveRequests(ctx context.Context, conn net.Conn) error {
 
 		f.awaitDue(ctx, timer, time.Duration(req.MaxWaitMillis)*time.Millisecond)
 		f.encodeResponse(&frame, correlationID)
+		if err := conn.SetWriteDeadline(time.Now().Add(f.server.requestTimeout)); err != nil {
+			return err
+		}
 		if err := frame.Send(conn); err != nil {
 			return err
 		}

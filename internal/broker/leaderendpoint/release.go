@@ -30,6 +30,8 @@ func (e *Endpoint) lead(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
+		case <-e.left:
+			e.state.Set(broker.Following{})
 		case <-e.heartbeats.failed:
 			e.state.Set(broker.Following{})
 		case r := <-e.releases:
@@ -92,10 +94,7 @@ func (e *Endpoint) Release(ctx context.Context, topics ...string) error {
 
 // Leave removes every trace of the endpoint from the broker, which is written with Produce requests until the node restarts.
 func (e *Endpoint) Leave(ctx context.Context) error {
-	e.hasLeft.Store(true)
-	if err := e.Release(ctx); err != nil {
-		return err
-	}
-	_, err := e.IsFollowed(ctx)
+	e.leave()
+	_, err := e.awaitState(ctx, func(s broker.Following) bool { return s.Reason != "" && !s.Failed })
 	return err
 }

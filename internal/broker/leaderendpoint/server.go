@@ -12,15 +12,17 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"lockstep/internal/broker"
 	"lockstep/internal/sys/watch"
 )
 
 // server joins the applier's sessions with the broker's connections.
 type server struct {
-	linger       time.Duration
-	log          hclog.Logger
-	brokerID     atomic.Int32
-	sessionWaits chan struct{} // signalled when a session begins to wait; capacity 1
+	linger         time.Duration
+	requestTimeout time.Duration
+	log            hclog.Logger
+	brokerID       atomic.Int32
+	sessionWaits   chan struct{} // signalled when a session begins to wait; capacity 1
 
 	mu       sync.Mutex // guards what follows, and all fetchers, partitions and sessions
 	refusal  error      // why no session is opened; nil if they are
@@ -44,8 +46,8 @@ type partitionName struct {
 	index int32
 }
 
-func newServer(linger time.Duration, log hclog.Logger) *server {
-	return &server{linger: linger, log: log, sessionWaits: make(chan struct{}, 1), refusal: errBrokerDown,
+func newServer(cfg broker.Config) *server {
+	return &server{linger: cfg.Linger, requestTimeout: cfg.RequestTimeout, log: cfg.Logger, sessionWaits: make(chan struct{}, 1), refusal: errBrokerDown,
 		fetchers: make(map[*fetcher]struct{}), fetched: make(map[partitionKey]*partition),
 		sessions: make(map[partitionKey]*Session), byName: make(map[partitionName]*Session), waiting: make(map[*Session]struct{})}
 }

@@ -92,6 +92,14 @@ func TestAbortEndsThePartitionsBatchesInAResponse(t *testing.T) {
 	})
 }
 
+func TestSessionEndsWhenTheFollowerHangs(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.offer(false, 10)
+		<-time.After(s.endpoint.server.requestTimeout + time.Second)
+		s.wantStored(10, errNotFetched)
+	})
+}
+
 func TestSessionOpensAfterTheFollowerHasAHighWatermark(t *testing.T) {
 	inScene(t, func(s *scene) {
 		other := broker.Partition{TopicID: [16]byte{2}, Topic: "payments"}
