@@ -10,7 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -287,7 +286,7 @@ func FuzzFetcher(f *testing.F) {
 	f.Add(kafkawire.AppendRequest(first, kafkawire.RequestHeader{}, seed.request()))
 
 	f.Fuzz(func(t *testing.T, input []byte) {
-		conn := &fetcher{server: newServer(0, hclog.NewNullLogger()), partitions: make(map[partitionKey]*partition)}
+		conn := &fetcher{server: newServer(broker.Config{}.WithDefaults()), partitions: make(map[partitionKey]*partition)}
 		for requests := bytes.NewReader(input); ; {
 			_, req, err := readFetch(requests, brokerID)
 			if err != nil || conn.receive(req) != nil {
