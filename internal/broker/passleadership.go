@@ -40,20 +40,6 @@ func (a *Admin) Endpoint(ctx context.Context) (e Endpoint, err error) {
 	return e, err
 }
 
-// CheckMayFollow returns ErrUnsupported unless the broker is in KRaft mode, and offers what Kafka 3.9 does. An earlier controller may
-// ignore a topic's unclean.leader.election.enable, and then would not let the broker go on alone.
-func (a *Admin) CheckMayFollow(ctx context.Context) error {
-	offered, err := a.ApiVersions(ctx)
-	if err != nil {
-		return err
-	}
-	const fetchOfKafka39 = 17
-	if !offers(offered, kmsg.UnregisterBroker, 0) || !offers(offered, kmsg.Fetch, fetchOfKafka39) {
-		return ErrUnsupported
-	}
-	return nil
-}
-
 // Partition names a partition of one of the broker's topics.
 type Partition struct {
 	TopicID [16]byte

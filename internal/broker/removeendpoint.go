@@ -20,7 +20,7 @@ func (a *Admin) RemoveEndpoint(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if !offers(offered, kmsg.UnregisterBroker, 0) {
+	if !Offers(offered, kmsg.UnregisterBroker, 0) {
 		return nil // only a broker in KRaft mode can have one
 	}
 

@@ -12,9 +12,6 @@ import (
 	"lockstep/internal/sys/failpoint"
 )
 
-// keptBuffer is the largest request buffer kept between requests.
-const keptBuffer = 4 << 20
-
 // busyRequests is how many full requests keep a broker busy. More of them in flight would
 // only delay batches that are queued later.
 const busyRequests = 2

@@ -26,7 +26,7 @@ func (a *Admin) firstStep(ctx context.Context, total int32) (int32, error) {
 	if err != nil {
 		return total, err
 	}
-	if offers(offered, kmsg.CreatePartitions, 0) {
+	if Offers(offered, kmsg.CreatePartitions, 0) {
 		return stepOf(total), nil
 	}
 	return total, nil

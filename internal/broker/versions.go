@@ -76,8 +76,8 @@ func (v versions) pick(key kmsg.Key) (int16, error) {
 	return version, nil
 }
 
-// offers reports whether a broker's newest version of an API is at least this one.
-func offers(offered []kmsg.ApiVersionsResponseApiKey, key kmsg.Key, version int16) bool {
+// Offers reports whether a broker's newest version of an API is at least this one.
+func Offers(offered []kmsg.ApiVersionsResponseApiKey, key kmsg.Key, version int16) bool {
 	return slices.ContainsFunc(offered, func(api kmsg.ApiVersionsResponseApiKey) bool {
 		return api.ApiKey == int16(key) && api.MaxVersion >= version
 	})

@@ -98,7 +98,6 @@ func proxyConfig(cfg configs.Config, log hclog.Logger, v parts.Knowledge, b *loc
 		Upstream:            cmp.Or(cfg.Broker.ClientServer, cfg.Broker.BootstrapServer),
 		UpstreamLogin:       cfg.Broker.ClientsMustLogIn(),
 		BrokerAuthenticates: cfg.Broker.MayRefuseClients(),
-		BrokerFollows:       func() bool { return b.endpoint.MayLead() },
 		BrokerDefects:       b.readDefects,
 		BrokerVersions:      func() []kmsg.ApiVersionsResponseApiKey { return offeredByAll(v.BrokerAPIs()) },
 		SearchByTime:        searchByTime(v.Publisher, b),

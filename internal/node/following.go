@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 
-	"lockstep/configs"
 	"lockstep/internal/broker"
 	"lockstep/internal/broker/leaderendpoint"
 	"lockstep/internal/replica/apply"
@@ -13,9 +12,17 @@ import (
 // While the broker follows its node, some changes of its logs take another way. The methods in this file replace those of
 // broker.Admin for that.
 
-func newEndpoint(cfg configs.Config, b *localBroker) *leaderendpoint.Endpoint {
-	return leaderendpoint.New(leaderendpoint.Config{Enabled: cfg.Broker.Follow, Broker: b.cfg, Admin: b.Admin, Health: b.health,
-		Profile: b.profile.Get, Listen: b.network.Listen})
+// endpointConfig is that of an endpoint that is not enabled.
+func (b *localBroker) endpointConfig() leaderendpoint.Config {
+	return leaderendpoint.Config{Broker: b.cfg, Admin: b.Admin, Health: b.health, Profile: b.profile.Get}
+}
+
+// allowFollowing is called before Open, when the broker's network is set.
+func (b *localBroker) allowFollowing() {
+	cfg := b.endpointConfig()
+	cfg.Enabled = true
+	cfg.Listen = b.network.Listen
+	b.endpoint = leaderendpoint.New(cfg)
 }
 
 // DeleteRecords implements apply.Broker.

@@ -91,6 +91,7 @@ func newLocalBroker(cfg broker.Config) *localBroker {
 	b.lasts = broker.NewReaders(cfg, lastBatchReaders)
 	b.transactions.examiner = examine.NewTransactions(cfg, examine.ByNode)
 	b.health = broker.NewHealth(cfg, b.examine)
+	b.endpoint = leaderendpoint.New(b.endpointConfig())
 	return b
 }
 
@@ -202,10 +203,12 @@ func (b *localBroker) refusedCodecs() []string {
 }
 
 func (b *localBroker) readDefects() server.ReadDefects {
+	defects := server.ReadDefects{MayFollow: b.endpoint.MayLead()}
 	if p := b.profile.Get(); p != nil {
-		return server.ReadDefects(p.ReadDefects)
+		defects.WaitsPerPartition = p.ReadDefects.WaitsPerPartition
+		defects.NoTimeSearch = p.ReadDefects.NoTimeSearch
 	}
-	return server.ReadDefects{}
+	return defects
 }
 
 // findLimitations probes where the broker's handling of topics differs from Kafka's. It runs in the background.

@@ -93,7 +93,9 @@ func newNode(c core) (Process, error) {
 	n.broker = newLocalBroker(broker.Config{BootstrapServer: cfg.Broker.BootstrapServer, TLS: brokerTLS, SASL: brokerSASL,
 		Network: toBroker, RequestTimeout: cfg.Broker.RequestTimeout, Logger: log.Named("broker")})
 	n.broker.network = toBroker
-	n.broker.endpoint = newEndpoint(cfg, n.broker)
+	if cfg.Broker.Follow {
+		n.broker.allowFollowing()
+	}
 	n.broker.transactions.enabled = cfg.Transactions.Enabled
 	n.broker.auth.knowsPrincipals = clientsHavePrincipals(cfg)
 	n.broker.auth.protections = protections.NewWatch(cfg, c.program.configFile, n.broker.Admin, log.Named("access"))

@@ -70,11 +70,13 @@ func (n *Node) applierConfig() apply.Config {
 		Endpoint:   endpointOfLanes{n.broker.endpoint},
 		GroupBytes: cfg.ApplierBytes(), CopySession: n.broker.copySession, Refills: n.throttle.Writes, SpoolLimit: n.spoolLimit, Away: n.hostedElsewhere,
 		LogDirs: cfg.Broker.LogDirs, TrustAfter: cfg.Broker.TrustAfter, Transactions: n.broker.transactions.examination(),
-		OthersDurable:  func(group uint32, index uint64) bool { return n.parts.Monitor.OthersDurable(group, index) },
-		AnotherDurable: func(group uint32, index uint64) bool { return n.parts.Monitor.AnotherDurable(group, index) },
-		LagsAsFollower: func(group uint32) bool { return n.parts.Monitor.LagsAsFollower(group) },
-		Awaited:        func(group uint32) bool { return n.raft.Group(group).Awaited() },
-		Logger:         n.log}
+		Peers: apply.Peers{
+			OthersDurable:  func(group uint32, index uint64) bool { return n.parts.Monitor.OthersDurable(group, index) },
+			AnotherDurable: func(group uint32, index uint64) bool { return n.parts.Monitor.AnotherDurable(group, index) },
+			LagsAsFollower: func(group uint32) bool { return n.parts.Monitor.LagsAsFollower(group) },
+			Awaited:        func(group uint32) bool { return n.raft.Group(group).Awaited() },
+		},
+		Logger: n.log}
 }
 
 func (n *Node) copyConfig() repair.CopyConfig {

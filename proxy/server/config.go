@@ -62,8 +62,6 @@ type Config struct {
 
 	// BrokerDefects returns what the local broker does wrong for consumers.
 	BrokerDefects func() ReadDefects
-	// BrokerFollows reports whether the local broker may be a follower of its node, and so refuse what only a leader serves.
-	BrokerFollows func() bool
 
 	// SearchByTime, if not nil, searches logs in which deleted records may mislead the broker.
 	SearchByTime TimeSearch
@@ -130,10 +128,11 @@ func (a *Admission) complete() {
 	}
 }
 
-// ReadDefects are bugs of the local broker that the node hides from consumers.
+// ReadDefects are bugs and limits of the local broker that the node hides from consumers.
 type ReadDefects struct {
 	WaitsPerPartition bool // a Fetch waits its whole time for one partition after the other
 	NoTimeSearch      bool // a search by timestamp gives a wrong offset
+	MayFollow         bool // it may be a follower of its node, and so refuse what only a leader serves
 }
 
 // Listener is one Kafka port.

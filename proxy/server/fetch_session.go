@@ -36,7 +36,7 @@ type fetchForm struct {
 // a full Fetch in the broker's version, unless rewriteFetch has responded with an error.
 func rewriteFetch(r *request) (form fetchForm, responded bool, err error) {
 	form.version = r.BrokerVersion(r.Key, min(r.Version, kafkawire.LastFetchByName))
-	if form.version < kafkawire.FirstFollowerFetch && r.c.srv.cfg.BrokerFollows() {
+	if form.version < kafkawire.FirstFollowerFetch && r.c.srv.cfg.BrokerDefects().MayFollow {
 		form.version = kafkawire.FirstFollowerFetch
 	}
 	all := &r.c.clientState.fetches

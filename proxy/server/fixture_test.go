@@ -53,7 +53,6 @@ func testConfig(upstream string) Config {
 		BrokerAuthorizes: func() bool { return true },
 		HostRules:        func(context.Context) *hostrules.Rules { return new(hostrules.Rules) },
 		Quotas:           func() *quota.Table { return nil },
-		BrokerFollows:    func() bool { return false },
 		BrokerDefects:    func() ReadDefects { return ReadDefects{} },
 		Limits:           testLimits(),
 		Logger:           hclog.NewNullLogger(),

@@ -11,7 +11,7 @@ import (
 
 // listingReplicaID returns the replica id with which the local broker responds to ListOffsets.
 func (s *Server) listingReplicaID() int32 {
-	if s.cfg.BrokerFollows() {
+	if s.cfg.BrokerDefects().MayFollow {
 		return kafkawire.DebuggingReplicaID
 	}
 	return -1

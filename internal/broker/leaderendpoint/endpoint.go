@@ -227,9 +227,11 @@ func (e *Endpoint) checkNode() error {
 // prepare creates the topics that must exist before the endpoint registers.
 func (e *Endpoint) prepare(ctx context.Context) (found listeners, err error) {
 	admin := e.cfg.Admin
-	if err := admin.CheckMayFollow(ctx); errors.Is(err, broker.ErrUnsupported) {
-		return found, unsuitable("it is not Apache Kafka 3.9 or later in KRaft mode")
-	} else if err != nil {
+	offered, err := admin.ApiVersions(ctx)
+	if err != nil {
+		return found, err
+	}
+	if err := checkRelease(offered); err != nil {
 		return found, err
 	}
 	self, err := admin.Endpoint(ctx)

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"lockstep/internal/broker"
 )
 
@@ -95,6 +97,16 @@ func checkAccess(cfg broker.Config) error {
 		return unsuitable("broker.bootstrap_server is not a loopback address, so the node would have to open a port to the network")
 	case cfg.TLS != nil || cfg.SASL != nil:
 		return unsuitable("broker.security_protocol is not PLAINTEXT, and the node would have to accept the broker without it")
+	}
+	return nil
+}
+
+// checkRelease returns an error of type unsuitable unless a broker is in KRaft mode, and offers what Kafka 3.9 does. An earlier
+// controller may ignore a topic's unclean.leader.election.enable, and then would not let the broker go on alone.
+func checkRelease(offered []kmsg.ApiVersionsResponseApiKey) error {
+	const fetchOfKafka39 = 17
+	if !broker.Offers(offered, kmsg.UnregisterBroker, 0) || !broker.Offers(offered, kmsg.Fetch, fetchOfKafka39) {
+		return unsuitable("it is not Apache Kafka 3.9 or later in KRaft mode")
 	}
 	return nil
 }

@@ -292,7 +292,7 @@ func FuzzFetcher(f *testing.F) {
 			if err != nil || conn.receive(req) != nil {
 				break
 			}
-			var frame broker.Frame
+			var frame kafkawire.BatchFrame
 			var sent bytes.Buffer
 			conn.encodeResponse(&frame, 0)
 			const beforeBody = 4 + 4 + 1

@@ -72,7 +72,8 @@ func (w *fetchWriter) addNext(now time.Time) (added bool, awaited <-chan struct{
 		}
 		producerEpoch, coordinatorEpoch := it.Writer().MarkerEpochs(0)
 		raw := kafkawire.AppendMarkerAt(nil, it.Producer, producerEpoch, it.Outcome == partlog.Commit, coordinatorEpoch, now.UnixMilli())
-		b.Head, b.Body = [kafkawire.BatchHeaderLen]byte(raw), raw[kafkawire.BatchHeaderLen:]
+		b.Head = [kafkawire.BatchHeaderLen]byte(raw)
+		b.Body = raw[kafkawire.BatchHeaderLen:]
 		b.IsAbort = it.Outcome != partlog.Commit
 	} else {
 		b.Head, b.Body = it.Wire(p.l.tp.Topic)

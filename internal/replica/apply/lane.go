@@ -44,9 +44,6 @@ type laneState struct {
 	progress  laneProgress
 	history   logHistory
 	refusal   laneRefusal
-
-	brokerFetches bool // the newest connection has a fetchWriter
-	produces      bool // it has a produceWriter
 }
 
 // laneCondition is the state of a lane's replica, with a reason for operators. A lane is Opening, Connecting, Copying, Ready, Refused,

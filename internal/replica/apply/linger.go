@@ -77,7 +77,7 @@ func (l *lane) unawaited(s *laneState, end int64, now time.Time) bool {
 	if len(s.requests.waiters) > 0 || !now.After(s.requests.readUntil) {
 		return false
 	}
-	keepsUp := s.cursor.source == fromFeeder && (s.brokerFetches || s.queue.Load.Batches <= maxLaneLingering)
+	keepsUp := s.cursor.source == fromFeeder && (s.progress.fetches || s.queue.Load.Batches <= maxLaneLingering)
 	return keepsUp && s.serves() && s.progress.acked >= max(s.progress.required, l.start.get().want)
 }
 

@@ -67,7 +67,7 @@ func (f *following) promise() {
 	l := f.l
 	f.certain.Stored(l.progress.acked)
 	if l.f.promises.allowed.Load() && l.cursor.source == fromFeeder && l.isWhole(&l.laneState) {
-		l.progress.promised = max(l.progress.promised, f.certain.Reach(l.progress.acked, l.brokerFetches))
+		l.progress.promised = max(l.progress.promised, f.certain.Reach(l.progress.acked, l.progress.fetches))
 	}
 }
 

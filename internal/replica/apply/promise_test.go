@@ -214,7 +214,7 @@ func TestTailsStayWithinTheirShareAndExpire(t *testing.T) {
 
 func TestQuarantineKeepsAcknowledgedBatchesInTheRaftLog(t *testing.T) {
 	var othersHaveIt atomic.Bool
-	w := leaderWorld(t, func(c *Config) { c.AnotherDurable = func(uint32, uint64) bool { return othersHaveIt.Load() } })
+	w := leaderWorld(t, func(c *Config) { c.Peers.AnotherDurable = func(uint32, uint64) bool { return othersHaveIt.Load() } })
 	w.refuse(tpA, kerr.InvalidRecord, -1)
 	at := w.end(tpA)
 	w.sendCertain(tpA, 10)

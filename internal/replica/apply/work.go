@@ -35,7 +35,7 @@ func (w *Work) count(it *partlog.Item) {
 func (s *GroupStatus) addBacklog(l *lane, oldest uint64) {
 	state := l.view()
 	history := state.history
-	if !history.transactions || state.brokerFetches { // a follower takes any number of transactions at once, and catches up by itself
+	if !history.transactions || state.progress.fetches { // a follower takes any number of transactions at once, and catches up by itself
 		return
 	}
 

@@ -48,8 +48,8 @@ func (conn *connection) openSession(ctx context.Context) (session FollowerSessio
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.brokerFetches = session != nil
-	l.produces = session == nil
+	l.progress.fetches = session != nil
+	l.progress.produces = session == nil
 	return session, nil
 }
 
@@ -82,7 +82,7 @@ const switchWithin = 5 * time.Second
 func (a *Applier) SwitchToFetching(ctx context.Context) {
 	produces := func(l *lane) bool {
 		s := l.view()
-		return s.produces && !s.inactive()
+		return s.progress.produces && !s.inactive()
 	}
 	topics := make(map[uint64]bool)
 	for _, l := range a.allLanes() {
@@ -100,7 +100,7 @@ func (a *Applier) SwitchToFetching(ctx context.Context) {
 		watch.Until(switching, a.changes.Changed, func(uint64) bool {
 			return !slices.ContainsFunc(lanes, func(l *lane) bool {
 				s := l.view()
-				return !s.inactive() && (!s.brokerFetches || !s.compared())
+				return !s.inactive() && (!s.progress.fetches || !s.compared())
 			})
 		})
 		cancel()

@@ -1,4 +1,4 @@
-package broker
+package kafkawire
 
 import (
 	"encoding/binary"
@@ -10,9 +10,12 @@ import (
 // For larger records another piece in a vectored write costs less than a copy.
 const inlineBody = 4 << 10
 
-// Frame is an encoded message with record batches. It copies headers and small records into its own buffer, and refers to large
+// keptBuffer is the largest buffer that is kept between messages.
+const keptBuffer = 4 << 20
+
+// BatchFrame is an encoded message with record batches. It copies headers and small records into its own buffer, and refers to large
 // records where they are. One goroutine uses it, for one message after the other.
-type Frame struct {
+type BatchFrame struct {
 	own    []byte      // everything but large bodies, in order
 	bodies []frameBody // in order
 	pieces net.Buffers // own and bodies, as Send writes them
@@ -25,13 +28,13 @@ type frameBody struct {
 }
 
 // Begin returns the buffer of a new message. The caller appends to it, and passes it to End.
-func (f *Frame) Begin() []byte {
+func (f *BatchFrame) Begin() []byte {
 	f.bodies = f.bodies[:0]
 	return append(f.own[:0], 0, 0, 0, 0) // the length, which End sets
 }
 
 // AppendBatch adds a batch to the message in b. body must not change until Send has returned.
-func (f *Frame) AppendBatch(b []byte, head *[batchHeader]byte, body []byte) []byte {
+func (f *BatchFrame) AppendBatch(b []byte, head *[BatchHeaderLen]byte, body []byte) []byte {
 	b = append(b, head[:]...)
 	if len(body) <= inlineBody {
 		return append(b, body...)
@@ -41,7 +44,7 @@ func (f *Frame) AppendBatch(b []byte, head *[batchHeader]byte, body []byte) []by
 }
 
 // End completes the message in b.
-func (f *Frame) End(b []byte) {
+func (f *BatchFrame) End(b []byte) {
 	size := len(b) - 4
 	for _, body := range f.bodies {
 		size += len(body.bytes)
@@ -51,7 +54,7 @@ func (f *Frame) End(b []byte) {
 }
 
 // Send writes the message and releases the records.
-func (f *Frame) Send(w io.Writer) error {
+func (f *BatchFrame) Send(w io.Writer) error {
 	f.pieces = f.pieces[:0]
 	from := 0
 	for _, body := range f.bodies {
