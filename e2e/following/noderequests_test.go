@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"lockstep/e2e/harness"
-	"lockstep/kafkawire"
 )
 
 // This file has the requests that a follower handles in another way than a leader.
@@ -132,7 +131,7 @@ func (s *nodes) assignOnBroker(b *harness.Broker, topic string) {
 	s.must(kerr.ErrorForCode(created.Topics[0].ErrorCode))
 
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
-	both := []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: []int32{kafkawire.LeaderEndpointID, int32(b.NodeID)}}}
+	both := []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: []int32{harness.LeaderEndpointID, int32(b.NodeID)}}}
 	req.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: topic, Partitions: both}}
 	assigned, err := harness.RawCall[*kmsg.AlterPartitionAssignmentsResponse](ctx, b.Addr(), req)
 	s.must(err)

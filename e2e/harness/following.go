@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// leaderEndpointID is the broker id under which a node leads its broker's partitions.
-const leaderEndpointID = 2_147_000_000
+// LeaderEndpointID is the broker id under which a node leads its broker's partitions.
+const LeaderEndpointID = 2_147_000_000
 
 // followSettings returns the arguments with which a node writes to its broker as E2E_FOLLOW says. An older program has no choice.
 func (n *Node) followSettings(t *testing.T) []string {
@@ -42,7 +42,7 @@ func (c *KeptConn) FollowsNode(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	return slices.ContainsFunc(resp.(*kmsg.MetadataResponse).Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == leaderEndpointID }), nil
+	return slices.ContainsFunc(resp.(*kmsg.MetadataResponse).Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == LeaderEndpointID }), nil
 }
 
 // ListOffsets asks as a consumer does. A broker that follows its node refuses that, and is asked as a debugging tool instead.

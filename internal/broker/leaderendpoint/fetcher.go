@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/broker/batchframe"
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 )
@@ -71,7 +72,7 @@ func (f *fetcher) serveRequests(ctx context.Context, conn net.Conn) error {
 	requests := bufio.NewReader(conn)
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
-	var frame kafkawire.BatchFrame
+	var frame batchframe.Frame
 	// A fetcher thread that hangs keeps its connection open, so only a deadline ends its sessions.
 	for patience := firstRequestWithin; ; patience = f.server.requestTimeout {
 		if err := conn.SetReadDeadline(time.Now().Add(patience)); err != nil {

@@ -42,7 +42,7 @@ func (e *Endpoint) prove(ctx context.Context) error {
 	}
 
 	reader := broker.NewReader(e.cfg.Broker)
-	defer reader.Close()
+	defer func() { _ = reader.Close() }() // it has only read
 	start, end, err := reader.LogEnd(ctx, topic, 0)
 	if err != nil {
 		return err

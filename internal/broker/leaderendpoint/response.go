@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kbin"
 
+	"lockstep/internal/broker/batchframe"
 	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 )
@@ -82,7 +83,7 @@ func (f *fetcher) dueFor(arrived time.Time, maxWait time.Duration) time.Time {
 }
 
 // encodeResponse takes what the ready partitions have. Fetch responses have the same layout from version 13 on.
-func (f *fetcher) encodeResponse(frame *kafkawire.BatchFrame, correlationID int32) {
+func (f *fetcher) encodeResponse(frame *batchframe.Frame, correlationID int32) {
 	f.server.mu.Lock()
 	defer f.server.mu.Unlock()
 	f.ready = slices.DeleteFunc(f.ready, func(p *partition) bool { return p.fetcher == nil })
@@ -159,7 +160,7 @@ func (s *Session) take(p *partition, room *int) []Batch {
 const noTags = 0
 
 // appendTo encodes a topic with this one partition. A topic may appear several times in a response.
-func (p *partition) appendTo(b []byte, frame *kafkawire.BatchFrame, logStart int64, batches []Batch) []byte {
+func (p *partition) appendTo(b []byte, frame *batchframe.Frame, logStart int64, batches []Batch) []byte {
 	b = append(b, p.key.topic[:]...)
 	b = kbin.AppendCompactArrayLen(b, 1)
 	b = kbin.AppendInt32(b, p.key.index)

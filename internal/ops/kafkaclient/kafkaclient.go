@@ -14,9 +14,10 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/rcrowley/go-metrics"
 	"github.com/twmb/franz-go/pkg/sasl"
-
-	"lockstep/kafkawire"
 )
+
+// leaderEndpointID is the second broker that a broker lists while it follows its node.
+const leaderEndpointID = 2_147_000_000
 
 const (
 	retryAfter = 100 * time.Millisecond
@@ -100,7 +101,7 @@ func (c Client) Metadata(ctx context.Context) (Metadata, error) {
 		m.ClusterID = *resp.ClusterID
 	}
 	for _, b := range resp.Brokers {
-		if b.ID() != kafkawire.LeaderEndpointID {
+		if b.ID() != leaderEndpointID {
 			m.Brokers[b.ID()] = b.Addr()
 		}
 	}

@@ -1,17 +1,19 @@
-package kafkawire
+package batchframe
 
 import (
 	"io"
 	"slices"
 	"testing"
+
+	"lockstep/kafkawire"
 )
 
-func TestBatchFrameKeepsNoRecordsAndNoLargeBuffer(t *testing.T) {
-	var f BatchFrame
+func TestFrameKeepsNoRecordsAndNoLargeBuffer(t *testing.T) {
+	var f Frame
 	send := func(count, size int) {
 		b := f.Begin()
 		for range count {
-			b = f.AppendBatch(b, new([BatchHeaderLen]byte), make([]byte, size))
+			b = f.AppendBatch(b, new([kafkawire.BatchHeaderLen]byte), make([]byte, size))
 		}
 		f.End(b)
 		if err := f.Send(io.Discard); err != nil {

@@ -1,9 +1,12 @@
-package kafkawire
+// Package batchframe sends messages with record batches to a broker, without copying large records.
+package batchframe
 
 import (
 	"encoding/binary"
 	"io"
 	"net"
+
+	"lockstep/kafkawire"
 )
 
 // inlineBody is the largest size of records that are copied into the frame's own buffer.
@@ -13,9 +16,9 @@ const inlineBody = 4 << 10
 // keptBuffer is the largest buffer that is kept between messages.
 const keptBuffer = 4 << 20
 
-// BatchFrame is an encoded message with record batches. It copies headers and small records into its own buffer, and refers to large
+// Frame is an encoded message with record batches. It copies headers and small records into its own buffer, and refers to large
 // records where they are. One goroutine uses it, for one message after the other.
-type BatchFrame struct {
+type Frame struct {
 	own    []byte      // everything but large bodies, in order
 	bodies []frameBody // in order
 	pieces net.Buffers // own and bodies, as Send writes them
@@ -28,13 +31,13 @@ type frameBody struct {
 }
 
 // Begin returns the buffer of a new message. The caller appends to it, and passes it to End.
-func (f *BatchFrame) Begin() []byte {
+func (f *Frame) Begin() []byte {
 	f.bodies = f.bodies[:0]
 	return append(f.own[:0], 0, 0, 0, 0) // the length, which End sets
 }
 
 // AppendBatch adds a batch to the message in b. body must not change until Send has returned.
-func (f *BatchFrame) AppendBatch(b []byte, head *[BatchHeaderLen]byte, body []byte) []byte {
+func (f *Frame) AppendBatch(b []byte, head *[kafkawire.BatchHeaderLen]byte, body []byte) []byte {
 	b = append(b, head[:]...)
 	if len(body) <= inlineBody {
 		return append(b, body...)
@@ -44,7 +47,7 @@ func (f *BatchFrame) AppendBatch(b []byte, head *[BatchHeaderLen]byte, body []by
 }
 
 // End completes the message in b.
-func (f *BatchFrame) End(b []byte) {
+func (f *Frame) End(b []byte) {
 	size := len(b) - 4
 	for _, body := range f.bodies {
 		size += len(body.bytes)
@@ -54,7 +57,7 @@ func (f *BatchFrame) End(b []byte) {
 }
 
 // Send writes the message and releases the records.
-func (f *BatchFrame) Send(w io.Writer) error {
+func (f *Frame) Send(w io.Writer) error {
 	f.pieces = f.pieces[:0]
 	from := 0
 	for _, body := range f.bodies {
