@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/broker"
+	"lockstep/internal/broker/batchframe"
 	"lockstep/kafkawire"
 )
 
@@ -292,7 +293,7 @@ func FuzzFetcher(f *testing.F) {
 			if err != nil || conn.receive(req) != nil {
 				break
 			}
-			var frame kafkawire.BatchFrame
+			var frame batchframe.Frame
 			var sent bytes.Buffer
 			conn.encodeResponse(&frame, 0)
 			const beforeBody = 4 + 4 + 1
