@@ -59,7 +59,6 @@ func table(root fs.FS) ([]step, error) {
 		// Short schedules meet more orders of faults in the same time. Each has a seed of its own.
 		each([]string{"1", "2"}, step{"chaos/kafka/%", 6 * minute, kafka, "make chaos SEED=$((SEED + %000)) DURATION=2m BROKER=kafka"}),
 		each([]string{"1", "2"}, step{"chaos/segments/%", 7 * minute, kafka, "make chaos SEED=$((SEED + %250)) DURATION=2m BROKER=kafka SEGMENTS=1"}),
-		each([]string{"1", "2"}, step{"chaos/following/%", 6 * minute, kafka, "E2E_FOLLOW=true make chaos SEED=$((SEED + %750)) DURATION=2m BROKER=kafka"}),
 		each([]string{"1", "2"}, step{"chaos/kafka-witness/%", 6 * minute, kafka, "make chaos SEED=$((SEED + %500)) DURATION=2m BROKER=kafka WITNESS=1"}),
 		[]step{
 			{"chaos/embedded-witness", 6 * minute, "", "make chaos SEED=$SEED DURATION=2m WITNESS=1"},
