@@ -8,6 +8,7 @@ import java.io.BufferedInputStream;
 import java.io.DataInputStream;
 import java.io.FileInputStream;
 import java.lang.reflect.Constructor;
+import java.lang.reflect.Field;
 import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Method;
 import java.lang.reflect.Proxy;
@@ -40,7 +41,7 @@ public class ValidateBatches {
         Method buffer = memoryRecords.getMethod("buffer");
         Method ensureValid = common("record", "RecordBatch").getMethod("ensureValid");
         Method iterate = Iterable.class.getMethod("forEach", Consumer.class);
-        Method validated = null;
+        Field validated = null;
 
         var outcomes = new TreeMap<String, Integer>();
         try (var in = new DataInputStream(new BufferedInputStream(new FileInputStream(args[1])))) {
@@ -54,10 +55,11 @@ public class ValidateBatches {
                     ensureValid.invoke(batch);
                     Object result = validator.validate(records, ByteBuffer.wrap(sent).getInt(PREFIX_BYTES), sent[CODEC_BYTE] & 7);
                     iterate.invoke(batch, (Consumer<Object>) record -> {});
-                    if (validated == null) {
-                        validated = result.getClass().getMethod("validatedRecords");
+                    if (validated == null) { // Kafka 3 has no method for this field
+                        validated = result.getClass().getDeclaredField("validatedRecords");
+                        validated.setAccessible(true);
                     }
-                    outcome = buffer.invoke(validated.invoke(result)).equals(ByteBuffer.wrap(sent)) ? "unchanged" : "changed";
+                    outcome = buffer.invoke(validated.get(result)).equals(ByteBuffer.wrap(sent)) ? "unchanged" : "changed";
                 } catch (InvocationTargetException e) {
                     outcome = "refused with " + String.valueOf(e.getCause()).replaceAll("[0-9]+", "N");
                 }
