@@ -355,13 +355,13 @@ linters:
         # groupsides_test.go also asks the coordinator without a node around it, and
         # brokertransactions_test.go gives the broker's client a real Kafka in the same way.
         # settingstable_test.go and unknown_test.go compare tables in the code with Kafka's own.
-        # certain*_test.go compare the node's check of a batch with Kafka's LogValidator.
+        # certain_test.go compares the node's check of a batch with Kafka's LogValidator.
         # extremeconfigs_test.go tries each topic config that the code passes on to a broker.
         # segmentfiles gives the writer of Kafka's files each tested release, without a node.
         e2e:
           list-mode: lax
           files: ["${base-path}/e2e/**", "!${base-path}/e2e/protocol/groupsides_test.go", "!${base-path}/e2e/brokertransactions_test.go",
-            "!${base-path}/e2e/settingstable_test.go", "!${base-path}/e2e/unknown_test.go", "!${base-path}/e2e/protocol/certain*_test.go",
+            "!${base-path}/e2e/settingstable_test.go", "!${base-path}/e2e/unknown_test.go", "!${base-path}/e2e/protocol/certain_test.go",
             "!${base-path}/e2e/bench/bareraft/**", "!${base-path}/e2e/segmentfiles/**", "!${base-path}/e2e/extremeconfigs_test.go"]
           allow: [lockstep/e2e, lockstep/internal/testkit/mutant, lockstep/internal/testkit/testcert]
           deny:

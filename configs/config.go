@@ -81,7 +81,6 @@ type Broker struct {
 	GivenUp           []string      `yaml:"given_up"`
 	LogDirs           []string      `yaml:"log_dirs"`
 	TrustAfter        time.Duration `yaml:"trust_after"`
-	Follow            bool          `yaml:"follow"`
 	WaitAtStart       time.Duration `yaml:"wait_at_start"`
 }
 

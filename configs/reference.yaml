@@ -209,12 +209,6 @@ broker:
   # kernel's writeback delay is longer. Any other value must be at least 1s.
   trust_after: 0s
 
-  # Lets the broker fetch its records from this node, as a Kafka follower does from its
-  # leader. The node registers with the broker's KRaft controller for that. It first
-  # tests the broker, and otherwise writes to it with Produce requests. lockstep status
-  # shows which way each broker is written, and why.
-  follow: false
-
   # How long a cluster member waits for its broker at startup, at most 1h. The node uses
   # the broker's records to detect that data_dir was rolled back to an older state. It
   # does not vote while it waits, and after the timeout it starts without the check. Set

@@ -47,7 +47,7 @@ import (
 //	   a cluster of one adopts a quarantined topic again
 //	15 a gap in the offsets is reserved until a batch follows it;
 //	   producer ids follow the clock; the catalog keeps the members' bans;
-//	   every producer may use the second transaction protocol; any batch may be certain
+//	   every producer may use the second transaction protocol
 const FeatureLevel = 15
 
 // MinServingLevel is the feature level of the previous release, 1.4.0. A node serves no client and changes nothing but the
@@ -57,9 +57,6 @@ const MinServingLevel = 13
 
 // CertainLevel is the feature level from which a leader may mark batches as certain, and acknowledge them at their commit.
 const CertainLevel = 13
-
-// AllCertainLevel is the feature level from which a leader may use the mark kafkawire.AllCertain.
-const AllCertainLevel = 15
 
 // MajorityLevel is the feature level from which destructive actions need a quorum.
 const MajorityLevel = 9

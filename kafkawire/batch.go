@@ -170,11 +170,6 @@ func (b Batch) ChecksumOK() bool {
 	return b.CRC() == crc32.Checksum(b[offAttributes:], castagnoli)
 }
 
-// ChecksumOK is Batch.ChecksumOK for a batch in two pieces.
-func ChecksumOK(head *[BatchHeaderLen]byte, body []byte) bool {
-	return Batch(head[:]).CRC() == crc32.Update(crc32.Checksum(head[offAttributes:], castagnoli), castagnoli, body)
-}
-
 // identityLen is the length of a producer's identity in a header: id, epoch and sequence.
 const identityLen = offCount - offProducerID
 

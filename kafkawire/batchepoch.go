@@ -40,9 +40,3 @@ func batchSize(start []byte, records int) int {
 	}
 	return int(size)
 }
-
-// PlaceHeader gives a batch's header the base offset and the leader epoch with which a follower stores it.
-func PlaceHeader(head *[BatchHeaderLen]byte, baseOffset int64, leaderEpoch int32) {
-	binary.BigEndian.PutUint64(head[offBaseOffset:], uint64(baseOffset))
-	binary.BigEndian.PutUint32(head[offLeaderEpoch:], uint32(leaderEpoch))
-}

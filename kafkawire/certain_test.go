@@ -10,7 +10,7 @@ import (
 )
 
 func withCertainMark(b Batch) Batch {
-	b.SetCertainty(PlainCertain)
+	b.SetCertainMark(true)
 	return b
 }
 
@@ -28,9 +28,7 @@ func mergedWithMarks(t testing.TB, marks ...bool) Batch {
 	var parts []*Part
 	for _, mark := range marks {
 		p := noisePart(t, codecNone, partMs, 2, 10, Limits{MaxMergedBytes: MaxMergedBytes})
-		if mark {
-			withCertainMark(p.Batch)
-		}
+		p.Batch.SetCertainMark(mark)
 		parts = append(parts, p)
 	}
 	b, err := AppendMerged(nil, parts)
@@ -86,7 +84,7 @@ func TestCertainMarkChangesOnlyTheLeaderEpoch(t *testing.T) {
 		t.Errorf("the mark %d may be a leader epoch, or has changed what the checksum covers", epoch)
 	}
 
-	b.SetCertainty(NoneCertain)
+	b.SetCertainMark(false)
 	if !bytes.Equal(b, plainBatch(3)) {
 		t.Errorf("without its mark the batch is %x", b)
 	}
@@ -109,7 +107,7 @@ func FuzzIsCertain(f *testing.F) {
 		if !bytes.Equal(b, before) {
 			t.Fatalf("IsCertain has changed %x to %x", before, b)
 		}
-		if !certain || b.Certainty() == AllCertain {
+		if !certain {
 			return
 		}
 
@@ -118,7 +116,7 @@ func FuzzIsCertain(f *testing.F) {
 			lim.AppendTimeMs = b.MaxTimestamp()
 		}
 		got, rejection := CheckProduce(b, lim)
-		if rejection != nil || !bytes.Equal(got, before) || !before.IsPlain() {
+		if rejection != nil || !bytes.Equal(got, before) || !before.MayBeCertain() {
 			t.Errorf("%x is certain, but CheckProduce returns %x, %v", before, got, rejection)
 		}
 	})

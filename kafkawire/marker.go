@@ -19,11 +19,6 @@ const (
 
 // AppendMarker appends a marker with base offset 0, without a timestamp, and with coordinator epoch 0.
 func AppendMarker(dst []byte, producerID int64, epoch int16, commit bool) []byte {
-	return AppendMarkerAt(dst, producerID, epoch, commit, 0, -1)
-}
-
-// AppendMarkerAt appends a marker with base offset 0, as a broker would write it at a time.
-func AppendMarkerAt(dst []byte, producerID int64, epoch int16, commit bool, coordinatorEpoch int32, timestampMs int64) []byte {
 	kind := byte(markerAbort)
 	if commit {
 		kind = markerCommit
@@ -31,11 +26,10 @@ func AppendMarkerAt(dst []byte, producerID int64, epoch int16, commit bool, coor
 	record := []byte{
 		2 * 16, 0, 0, 0, // length, attributes, timestamp delta, offset delta
 		2 * 4, 0, 0, 0, kind,
-		2 * 6, 0, 0,
+		2 * 6, 0, 0, 0, 0, 0, 0,
+		0, // headers
 	}
-	record = binary.BigEndian.AppendUint32(record, uint32(coordinatorEpoch))
-	record = append(record, 0) // headers
-	return appendNewBatch(dst, kmsg.RecordBatch{Attributes: attrTransactional | attrControl, FirstTimestamp: timestampMs, MaxTimestamp: timestampMs,
+	return appendNewBatch(dst, kmsg.RecordBatch{Attributes: attrTransactional | attrControl, FirstTimestamp: -1, MaxTimestamp: -1,
 		ProducerID: producerID, ProducerEpoch: epoch, FirstSequence: -1, NumRecords: 1, Records: record})
 }
 

@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"io"
 	"math"
+	"slices"
 	"sync"
 )
 
@@ -102,9 +103,7 @@ var scratch = sync.Pool{New: func() any { return new([]byte) }}
 // dst is returned unchanged.
 func AppendMerged(dst []byte, parts []*Part) ([]byte, error) {
 	codec, sized := int8(codecNone), false
-	certainty := AllCertain
 	for _, p := range parts {
-		certainty = min(certainty, p.Batch.Certainty())
 		codec, sized = max(codec, p.Batch.Codec()), sized || p.Batch.Sized()
 	}
 	w := newRecordWriter(append(dst, make([]byte, BatchHeaderLen)...), parts[0].Batch.BaseTimestamp())
@@ -127,7 +126,7 @@ func AppendMerged(dst []byte, parts []*Part) ([]byte, error) {
 	}
 	merged := Batch(out[len(dst):])
 	w.writeHeader(merged, codec)
-	merged.SetCertainty(certainty)
+	merged.SetCertainMark(!slices.ContainsFunc(parts, func(p *Part) bool { return !p.Batch.hasCertainMark() }))
 	return out, nil
 }
 

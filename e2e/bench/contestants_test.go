@@ -121,13 +121,8 @@ func (b *bench) jvm() []string {
 // lockstep is a cluster of a build, with brokers of its own.
 func lockstep(t *testing.T, name string, build *harness.Program, jvm ...string) *harness.Contestant {
 	t.Helper()
-	prepare := func(t *testing.T, n *harness.Node) {
-		prepareNode(t, n, jvm...)
-		if name == report.Lockstep && os.Getenv("E2E_FOLLOW") == "true" { // a follower fetches its copies too
-			n.Settings = append(n.Settings, byProduce)
-		}
-	}
-	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: build, Dir: filepath.Join(harness.RunDir(t), name), Prepare: prepare})
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: build, Dir: filepath.Join(harness.RunDir(t), name),
+		Prepare: func(t *testing.T, n *harness.Node) { prepareNode(t, n, jvm...) }})
 	return &harness.Contestant{Name: name, Seeds: c.Bootstrap(), Cluster: c, Copies: 3}
 }
 

@@ -82,20 +82,20 @@ func (l *topicLog) close() {
 }
 
 // endsAt returns the end offsets of the partitions that a broker leads, and 0 for the others.
-// Behind a node it has all.
+// Behind a node it leads all.
 func (l *topicLog) endsAt(ctx context.Context, id int) ([]int64, error) {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.Version, req.ReplicaID, req.Topics = 6, -1, []kmsg.ListOffsetsRequestTopic{{Topic: l.name}}
 	for p := range int32(l.partitions) {
 		req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: p, CurrentLeaderEpoch: -1, Timestamp: -1})
 	}
-	resp, err := l.conns[id-1].ListOffsets(ctx, *req)
+	resp, err := l.conns[id-1].RoundTrip(ctx, req)
 	if err != nil {
 		l.close()
 		return nil, err
 	}
 	ends := make([]int64, l.partitions)
-	for _, t := range resp.Topics {
+	for _, t := range resp.(*kmsg.ListOffsetsResponse).Topics {
 		for _, p := range t.Partitions {
 			if p.ErrorCode == 0 {
 				ends[p.Partition] = p.Offset

@@ -222,7 +222,7 @@ func (b *Broker) waitReady(ctx context.Context) error {
 		}
 		for _, topic := range resp.Topics {
 			for _, p := range topic.Partitions {
-				if p.ErrorCode != 0 || !b.is(p.Leader) && p.Leader != LeaderEndpointID {
+				if p.ErrorCode != 0 || !b.is(p.Leader) {
 					return fmt.Errorf("partition %s/%d has no leader yet (error %d)", *topic.Topic, p.Partition, p.ErrorCode)
 				}
 			}

@@ -33,15 +33,6 @@ func ReadBroker(ctx context.Context, addr, topic string, partitions int32) (Dump
 		}
 		ends[p] = end
 	}
-	c := KeptConn{Addr: addr}
-	defer c.Close()
-	follows, err := c.FollowsNode(ctx)
-	if err != nil {
-		return nil, fmt.Errorf("Metadata at %s: %w", addr, err)
-	}
-	if follows {
-		return readFollower(ctx, &c, topic, ends)
-	}
 	return ReadTo(ctx, []string{addr}, topic, ends, BrokerVersions())
 }
 

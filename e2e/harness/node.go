@@ -243,7 +243,6 @@ func (n *Node) StartProxy(t *testing.T) {
 	defer out.Close()
 	n.addTokenIfProtected(t)
 	args := append(slices.Clone(n.Through), n.Bin, "serve", "--config", n.ConfFile())
-	args = append(args, n.followSettings(t)...)
 	for _, set := range n.Settings {
 		args = append(args, "--set", set)
 	}

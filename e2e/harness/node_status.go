@@ -47,13 +47,6 @@ type NodeStatus struct {
 		State string `json:"state"`
 		Kind  string `json:"kind"`
 		Error string `json:"error"`
-
-		Profile struct {
-			Following struct {
-				Active bool
-				Reason string
-			}
-		}
 	} `json:"broker"`
 	Segments struct {
 		Enabled, Usable bool

@@ -173,16 +173,15 @@ func EndOffset(ctx context.Context, addr, topic string, partition int32) (int64,
 func ListOffset(ctx context.Context, addr, topic string, partition int32, timestamp int64) (int64, error) {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.SetVersion(6)
+	req.ReplicaID = -1
 	p := kmsg.NewListOffsetsRequestTopicPartition()
 	p.Partition, p.Timestamp, p.CurrentLeaderEpoch = partition, timestamp, -1
 	tp := kmsg.NewListOffsetsRequestTopic()
 	tp.Topic, tp.Partitions = topic, append(tp.Partitions, p)
 	req.Topics = append(req.Topics, tp)
-	c := KeptConn{Addr: addr}
-	defer c.Close()
-	resp, err := c.ListOffsets(ctx, *req)
+	resp, err := RawCall[*kmsg.ListOffsetsResponse](ctx, addr, req)
 	if err != nil {
-		return 0, fmt.Errorf("ListOffsets at %s: %w", addr, err)
+		return 0, err
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 		return 0, errors.New("list offsets answer does not name the one partition asked for")

@@ -32,32 +32,28 @@ func TestKafkaAcceptsCertainBatches(t *testing.T) {
 	t.Run("newest", func(t *testing.T) { validateCertainBatches(t, harness.KafkaRelease(t, harness.NewestKafka)) })
 }
 
-// validateBatches returns how often Kafka has each outcome for the batches that write gives it.
-func validateBatches(t *testing.T, kafka *harness.KafkaDist, write func(*bufio.Writer)) string {
-	dir := t.TempDir()
-	file, err := os.Create(filepath.Join(dir, "batches"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	w := bufio.NewWriter(file)
-	write(w)
-	if err := errors.Join(w.Flush(), file.Close()); err != nil {
-		t.Fatal(err)
-	}
-
-	out, err := kafka.Tool(t.Context(), dir, "testdata/ValidateBatches.java", kafka.Version, file.Name())
-	if err != nil {
-		t.Fatal(err)
-	}
-	return out
-}
-
 func validateCertainBatches(t *testing.T, kafka *harness.KafkaDist) {
-	count, seed := harness.EnvInt(t, "E2E_BATCHES", 1_000_000), harness.EnvInt(t, "E2E_SEED", 1)
-	d := &batchDamager{t: t, rnd: rand.New(rand.NewPCG(uint64(seed), 0)), certainty: kafkawire.PlainCertain}
+	count, seed, dir := harness.EnvInt(t, "E2E_BATCHES", 1_000_000), harness.EnvInt(t, "E2E_SEED", 1), harness.RunDir(t)
+	validate := func(write func(*bufio.Writer)) string {
+		file, err := os.Create(filepath.Join(dir, "batches"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		w := bufio.NewWriter(file)
+		write(w)
+		if err := errors.Join(w.Flush(), file.Close()); err != nil {
+			t.Fatal(err)
+		}
+		out, err := kafka.Tool(t.Context(), dir, "testdata/ValidateBatches.java", kafka.Version, file.Name())
+		if err != nil {
+			t.Fatal(err)
+		}
+		return out
+	}
+	d := &batchDamager{t: t, rnd: rand.New(rand.NewPCG(uint64(seed), 0))}
 
 	// A validator that accepted everything would prove nothing.
-	out := validateBatches(t, kafka, func(w *bufio.Writer) {
+	out := validate(func(w *bufio.Writer) {
 		_, _ = w.Write(harness.FixedBatch("a").Fixed(func(b *kmsg.RecordBatch) { b.NumRecords, b.LastOffsetDelta = 2, 1 })) // Flush returns the error
 		_, _ = w.Write(harness.FixedBatch("a").Fixed(func(b *kmsg.RecordBatch) { b.MaxTimestamp++ }))
 	})
@@ -65,7 +61,7 @@ func validateCertainBatches(t *testing.T, kafka *harness.KafkaDist) {
 		t.Fatalf("Kafka must refuse a missing record, and correct a max timestamp:\n%s", out)
 	}
 
-	out = validateBatches(t, kafka, func(w *bufio.Writer) { d.writeCertain(w, count, d.plainKinds()) })
+	out = validate(func(w *bufio.Writer) { d.writeCertain(w, count) })
 	if out != fmt.Sprintln(count, "unchanged") {
 		t.Fatalf("Kafka %s does not accept all certain batches of E2E_SEED=%d unchanged:\n%s", kafka.Version, seed, out)
 	}
@@ -74,20 +70,18 @@ func validateCertainBatches(t *testing.T, kafka *harness.KafkaDist) {
 
 // batchDamager makes batches as a leader commits them, with damage from a client or from a bug in the node.
 type batchDamager struct {
-	t         *testing.T
-	rnd       *rand.Rand
-	certainty kafkawire.Certainty
+	t   *testing.T
+	rnd *rand.Rand
 }
 
-// damageKind is one way to make a damaged batch.
-type damageKind struct {
-	name           string
-	make           func() kafkawire.Batch
-	tried, certain int
-}
-
-func (d *batchDamager) plainKinds() []damageKind {
-	return []damageKind{
+// writeCertain writes batches as a broker gets them.
+func (d *batchDamager) writeCertain(w *bufio.Writer, count int) {
+	const topicID = 1
+	kinds := []struct {
+		name           string
+		make           func() kafkawire.Batch
+		tried, certain int
+	}{
 		{name: "damaged by the client", make: func() kafkawire.Batch { return d.checked(d.damage(d.valid()), 0).Batch }},
 		{name: "damaged after the check", make: func() kafkawire.Batch { return d.damage(d.checked(d.valid(), 0).Batch) }},
 		{name: "LogAppendTime, damaged by the client", make: func() kafkawire.Batch { return d.checked(d.damage(d.valid()), harness.FixedTime).Batch }},
@@ -95,15 +89,10 @@ func (d *batchDamager) plainKinds() []damageKind {
 		{name: "merged from a damaged part", make: func() kafkawire.Batch { return d.merged(d.valid(), d.damage(d.valid())) }},
 		{name: "damaged after merging", make: func() kafkawire.Batch { return d.damage(d.merged(d.valid(), d.valid())) }},
 	}
-}
-
-// writeCertain writes batches as a broker gets them.
-func (d *batchDamager) writeCertain(w *bufio.Writer, count int, kinds []damageKind) {
-	const topicID = 1
 	for written := 0; written < count; {
 		k := &kinds[written%len(kinds)]
 		k.tried++
-		if k.tried > 10_000+1000*k.certain {
+		if k.tried > 1000+100*k.certain {
 			d.t.Fatalf("%s: only %d of %d batches are certain", k.name, k.certain, k.tried)
 		}
 		if b := k.make(); b.IsCertain() {
@@ -143,7 +132,7 @@ func (d *batchDamager) checked(sent []byte, appendTimeMs int64) *kafkawire.Part 
 		NowMs: time.Now().UnixMilli(), TimestampBeforeMaxMs: math.MaxInt64, TimestampAfterMaxMs: math.MaxInt64}
 	part, rejection := kafkawire.CheckPart(sent, &lim)
 	if rejection == nil {
-		part.Batch.SetCertainty(d.certainty)
+		part.Batch.SetCertainMark(part.Batch.MayBeCertain())
 	}
 	return &part
 }

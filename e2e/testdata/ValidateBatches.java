@@ -1,6 +1,5 @@
-// Runs Kafka's own LogValidator on each batch of a file, with the topic settings that a node gives its broker, and then reads
-// its records as a consumer and the log cleaner do. It prints how often each outcome occurred, and the first batch of each outcome
-// other than "unchanged".
+// Runs Kafka's own LogValidator on each batch of a file, with the topic settings that a node gives its broker. It prints how often
+// each outcome occurred, and the first batch of each outcome other than "unchanged".
 //
 // The classes move between releases, so they are found by reflection.
 
@@ -8,16 +7,13 @@ import java.io.BufferedInputStream;
 import java.io.DataInputStream;
 import java.io.FileInputStream;
 import java.lang.reflect.Constructor;
-import java.lang.reflect.Field;
 import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Method;
 import java.lang.reflect.Proxy;
 import java.nio.ByteBuffer;
 import java.util.Arrays;
-import java.util.Comparator;
 import java.util.HexFormat;
 import java.util.TreeMap;
-import java.util.function.Consumer;
 import org.apache.kafka.common.TopicPartition;
 
 public class ValidateBatches {
@@ -26,11 +22,10 @@ public class ValidateBatches {
     static final TopicPartition PARTITION = new TopicPartition("t", 0);
     static final byte MAGIC = 2;
     static final int PREFIX_BYTES = 12; // the base offset and the length
-    static final int CODEC_BYTE = 22; // its lowest three bits
 
     /** Validates MemoryRecords, and returns Kafka's result. */
     interface Validator {
-        Object validate(Object records, int leaderEpoch, int codec) throws Exception;
+        Object validate(Object records, int leaderEpoch) throws Exception;
     }
 
     public static void main(String[] args) throws Exception {
@@ -40,8 +35,7 @@ public class ValidateBatches {
         Method batches = memoryRecords.getMethod("batches");
         Method buffer = memoryRecords.getMethod("buffer");
         Method ensureValid = common("record", "RecordBatch").getMethod("ensureValid");
-        Method iterate = Iterable.class.getMethod("forEach", Consumer.class);
-        Field validated = null;
+        Method validated = null;
 
         var outcomes = new TreeMap<String, Integer>();
         try (var in = new DataInputStream(new BufferedInputStream(new FileInputStream(args[1])))) {
@@ -51,15 +45,12 @@ public class ValidateBatches {
                 String outcome;
                 try {
                     Object records = read.invoke(null, ByteBuffer.wrap(sent.clone()));
-                    Object batch = ((Iterable<?>) batches.invoke(records)).iterator().next();
-                    ensureValid.invoke(batch);
-                    Object result = validator.validate(records, ByteBuffer.wrap(sent).getInt(PREFIX_BYTES), sent[CODEC_BYTE] & 7);
-                    iterate.invoke(batch, (Consumer<Object>) record -> {});
-                    if (validated == null) { // Kafka 3 has no method for this field
-                        validated = result.getClass().getDeclaredField("validatedRecords");
-                        validated.setAccessible(true);
+                    ensureValid.invoke(((Iterable<?>) batches.invoke(records)).iterator().next());
+                    Object result = validator.validate(records, ByteBuffer.wrap(sent).getInt(PREFIX_BYTES));
+                    if (validated == null) {
+                        validated = result.getClass().getMethod("validatedRecords");
                     }
-                    outcome = buffer.invoke(validated.get(result)).equals(ByteBuffer.wrap(sent)) ? "unchanged" : "changed";
+                    outcome = buffer.invoke(validated.invoke(result)).equals(ByteBuffer.wrap(sent)) ? "unchanged" : "changed";
                 } catch (InvocationTargetException e) {
                     outcome = "refused with " + String.valueOf(e.getCause()).replaceAll("[0-9]+", "N");
                 }
@@ -71,33 +62,24 @@ public class ValidateBatches {
         outcomes.forEach((outcome, count) -> System.out.println(count + " " + outcome));
     }
 
-    /** Returns the validator of Kafka 3.9 and later. */
+    /** Returns the validator of Kafka 4. */
     static Validator javaValidator() throws Exception {
         Class<?> type = Class.forName(STORAGE + "LogValidator");
-        Constructor<?> create = Arrays.stream(type.getConstructors()).min(Comparator.comparingInt(Constructor::getParameterCount)).orElseThrow();
-        Class<?>[] parameters = create.getParameterTypes();
+        Constructor<?> create = Arrays.stream(type.getConstructors()).filter(c -> c.getParameterCount() == 12).findFirst().orElseThrow();
         Method validate = method(type, "validateMessagesAndAssignOffsets");
         Method offset = common("utils", "PrimitiveRef").getMethod("ofLong", long.class);
         Class<?> recorder = Class.forName(STORAGE + "LogValidator$MetricsRecorder");
         Object metrics = Proxy.newProxyInstance(recorder.getClassLoader(), new Class<?>[] {recorder}, (proxy, method, arguments) -> null);
         Object buffers = common("utils", "BufferSupplier").getMethod("create").invoke(null);
         Object time = constant(common("utils", "Time"), "SYSTEM");
-        Class<?> codecType = common("record", "CompressionType");
-        Object[] sources = codecType.getEnumConstants(); // in the order of their numbers
-        Method builder = common("compress", "Compression").getMethod("of", codecType);
-        Method build = Class.forName(COMMON + "compress.Compression$Builder").getMethod("build");
+        Object source = constant(common("record", "CompressionType"), "NONE");
+        Object target = constant(common("compress", "Compression"), "NONE");
         Object createTime = constant(common("record", "TimestampType"), "CREATE_TIME");
         Object client = constant(Class.forName(STORAGE + "AppendOrigin"), "CLIENT");
 
-        Class<?> last = parameters[parameters.length - 1];
-        Object metadataVersion = last.isInstance(client) ? null : last.getMethod("latestProduction").invoke(null); // only Kafka 3 takes it
-
-        return (records, leaderEpoch, codec) -> {
-            Object target = build.invoke(builder.invoke(null, sources[codec]));
-            Object[] arguments = {records, PARTITION, time, sources[codec], target, false, MAGIC, createTime, Long.MAX_VALUE, Long.MAX_VALUE,
-                leaderEpoch, client, metadataVersion};
-            return validate.invoke(create.newInstance(Arrays.copyOf(arguments, parameters.length)), offset.invoke(null, 0L), metrics, buffers);
-        };
+        return (records, leaderEpoch) -> validate.invoke(
+            create.newInstance(records, PARTITION, time, source, target, false, MAGIC, createTime, Long.MAX_VALUE, Long.MAX_VALUE, leaderEpoch, client),
+            offset.invoke(null, 0L), metrics, buffers);
     }
 
     /** Returns the validator of Kafka 2. */
@@ -113,7 +95,7 @@ public class ValidateBatches {
         Object createTime = constant(common("record", "TimestampType"), "CREATE_TIME");
         Object client = scalaObject("kafka.log.AppendOrigin$Client");
 
-        return (records, leaderEpoch, onlyUncompressed) -> validate.invoke(validator, records, PARTITION, offset.newInstance(0L), time, System.currentTimeMillis(),
+        return (records, leaderEpoch) -> validate.invoke(validator, records, PARTITION, offset.newInstance(0L), time, System.currentTimeMillis(),
             codec, codec, false, MAGIC, createTime, Long.MAX_VALUE, leaderEpoch, client, version, metrics);
     }
 

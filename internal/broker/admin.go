@@ -69,7 +69,7 @@ func NewAdmin(cfg Config) *Admin {
 		logDirs:   newShared(a.logs.caller, partitionsPerRequest, requestLogDirs),
 	}
 	a.topicWaits = topicWaits{caller: a.logs.caller}
-	a.changes = newSharedChanges(changes, reuseIfAlive, maxChangeRecords, a.requestChanges)
+	a.changes = newSharedChanges(changes, reuseIfAlive, maxChangeRecords, requestChanges)
 	a.recordDeletions = newSharedChanges(recordDeletions, reuseAndRepeat, deletionsPerRequest, requestRecordDeletions)
 
 	a.offeredAPIs.Send = func(ctx context.Context, _ []struct{}) (*kmsg.ApiVersionsResponse, error) { return a.Offered(ctx) }
@@ -126,15 +126,6 @@ func (a *Admin) Offered(ctx context.Context) (*kmsg.ApiVersionsResponse, error) 
 // If the broker does not know a setting, CreateTopic logs it and leaves it out. If the
 // topic exists, the error is a *CodeError. After other errors it may exist, with fewer partitions.
 func (a *Admin) CreateTopic(ctx context.Context, name string, partitions int32, clientConfig map[string]string) (TopicInfo, error) {
-	return a.createAndAwait(ctx, changeCreate, name, partitions, clientConfig)
-}
-
-// CreateFollowedTopic is CreateTopic for a topic that the broker fetches from the node's leader endpoint.
-func (a *Admin) CreateFollowedTopic(ctx context.Context, name string, partitions int32, clientConfig map[string]string) (TopicInfo, error) {
-	return a.createAndAwait(ctx, changeCreateFollowed, name, partitions, clientConfig)
-}
-
-func (a *Admin) createAndAwait(ctx context.Context, kind changeKind, name string, partitions int32, clientConfig map[string]string) (TopicInfo, error) {
 	if a.keptOffsets.has(name) {
 		return TopicInfo{}, fmt.Errorf("create topic %s: %w", name, errKeptOffsets)
 	}
@@ -143,12 +134,12 @@ func (a *Admin) createAndAwait(ctx context.Context, kind changeKind, name string
 		return TopicInfo{}, fmt.Errorf("create topic %s: %w", name, err)
 	}
 	settings, err := a.withSettings(ctx, clientConfig, func(settings []setting) error {
-		return a.createTopic(ctx, kind, name, first, firstValues(settings))
+		return a.createTopic(ctx, changeCreate, name, first, firstValues(settings))
 	})
 	if refusedConfig(err) {
 		var accepted map[string]string
 		if accepted, err = a.acceptedSettings(ctx, name, partitions, settings); err == nil {
-			err = a.createTopic(ctx, kind, name, first, accepted)
+			err = a.createTopic(ctx, changeCreate, name, first, accepted)
 		}
 	}
 	if err != nil {
@@ -158,7 +149,7 @@ func (a *Admin) createAndAwait(ctx context.Context, kind changeKind, name string
 	defer cancel()
 	info, err := a.awaitWritable(ctx, name, first)
 	if err == nil && first < partitions {
-		info, err = a.extendInSteps(ctx, name, info.Followed, first, partitions)
+		info, err = a.extendInSteps(ctx, name, first, partitions)
 	}
 	if err == nil {
 		err = a.checkBeginsAtZero(ctx, info)
@@ -210,7 +201,7 @@ func (a *Admin) acceptedValue(ctx context.Context, name string, partitions int32
 }
 
 func (a *Admin) createTopic(ctx context.Context, kind changeKind, name string, partitions int32, config map[string]string) error {
-	c := topicChange{kind: kind, name: name, partitions: partitions, followed: kind == changeCreateFollowed, config: make(map[string]*string, len(config))}
+	c := topicChange{kind: kind, name: name, partitions: partitions, config: make(map[string]*string, len(config))}
 	for setting, value := range config {
 		c.config[setting] = &value
 	}
@@ -227,7 +218,7 @@ func (a *Admin) ExtendTopic(ctx context.Context, name string, total int32) error
 	case info.Partitions == total:
 		_, err = a.awaitWritable(ctx, name, total)
 	default:
-		_, err = a.extendInSteps(ctx, name, info.Followed, info.Partitions, total)
+		_, err = a.extendInSteps(ctx, name, info.Partitions, total)
 	}
 	if err != nil {
 		return fmt.Errorf("extend topic %s to %d partitions: %w", name, total, err)

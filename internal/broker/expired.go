@@ -20,7 +20,7 @@ func (a *Admin) OffsetsBefore(ctx context.Context, partitions map[string]int32, 
 	var listed [3]listedOffsets
 	for i, timestamp := range []int64{earliestTimestamp, latestTimestamp, max(before.UnixMilli(), 0)} {
 		var err error
-		if listed[i], err = a.logs.requestOffsetsInAnyRole(ctx, a.logs.caller, asked, offsetQuery{timestamp, listUncommitted}); err != nil {
+		if listed[i], err = requestOffsets(ctx, a.logs.caller, asked, offsetQuery{timestamp, listUncommitted}); err != nil {
 			return nil, fmt.Errorf("list offsets: %w", err)
 		}
 	}

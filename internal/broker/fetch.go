@@ -38,14 +38,6 @@ func (s scanRange) key() partitionKey { return partitionKey{s.topic, s.partition
 
 // fetch reads records from an offset on, without a fetch session and without waiting.
 func (r *Reader) fetch(ctx context.Context, want scanRange) (fetched, error) {
-	got, err := r.fetchBelowWatermark(ctx, want)
-	if err == nil && got.HighWatermark <= want.from && want.from < want.to {
-		err = r.checkWatermark(ctx, want, got.HighWatermark)
-	}
-	return got, err
-}
-
-func (r *Reader) fetchBelowWatermark(ctx context.Context, want scanRange) (fetched, error) {
 	if want.isSmall() {
 		all, err := r.smallFetches.ask(ctx, want, coalesce.Traits{Key: want.key(), Weight: int(max(want.maxBytes, leastSharedFetch))})
 		if err != nil {

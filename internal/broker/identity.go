@@ -8,17 +8,14 @@ import (
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"lockstep/kafkawire"
 )
 
-// identity returns the broker's Metadata without topics, and without the node's leader endpoint.
+// identity returns the broker's Metadata without topics.
 func (a *Admin) identity(ctx context.Context) (*kmsg.MetadataResponse, error) {
 	meta, err := requestMetadata(ctx, a.caller, []kmsg.MetadataRequestTopic{})
 	if err != nil {
 		return nil, fmt.Errorf("ask who the broker is: %w", err)
 	}
-	meta.Brokers = kafkawire.RealBrokers(meta)
 	return meta, nil
 }
 
@@ -50,13 +47,8 @@ func (a *Admin) nodeID(ctx context.Context) (int32, error) {
 	if err != nil {
 		return 0, err
 	}
-	return brokerIDOf(meta)
-}
-
-func brokerIDOf(meta *kmsg.MetadataResponse) (int32, error) {
-	brokers := kafkawire.RealBrokers(meta)
-	if len(brokers) == 0 {
+	if len(meta.Brokers) == 0 {
 		return 0, errors.New("the broker does not list itself yet: it is starting")
 	}
-	return brokers[0].NodeID, nil
+	return meta.Brokers[0].NodeID, nil
 }

@@ -26,12 +26,9 @@ func (l listedOffsets) offset(topic string, partition int32) (int64, error) {
 	return p.Offset, nil
 }
 
-// consumerReplicaID is the replica id of a request that only a leader responds to.
-const consumerReplicaID = -1
-
-func requestOffsets(ctx context.Context, to kmsg.Requestor, replicaID int32, partitions map[string][]int32, query offsetQuery) (listedOffsets, error) {
+func requestOffsets(ctx context.Context, to kmsg.Requestor, partitions map[string][]int32, query offsetQuery) (listedOffsets, error) {
 	req := kmsg.NewPtrListOffsetsRequest()
-	req.ReplicaID, req.IsolationLevel = replicaID, query.isolation
+	req.ReplicaID, req.IsolationLevel = -1, query.isolation
 	for topic, asked := range partitions {
 		t := kmsg.ListOffsetsRequestTopic{Topic: topic}
 		for _, partition := range asked {
@@ -77,12 +74,12 @@ type offsetQuestion struct {
 }
 
 // requestSharedOffsets sends questions that have the same offsetQuery.
-func (r *Reader) requestSharedOffsets(ctx context.Context, to kmsg.Requestor, questions []offsetQuestion) (listedOffsets, error) {
+func requestSharedOffsets(ctx context.Context, to kmsg.Requestor, questions []offsetQuestion) (listedOffsets, error) {
 	items := make([]topicPartitions, len(questions))
 	for i, q := range questions {
 		items[i] = q.topicPartitions
 	}
-	return r.requestOffsetsInAnyRole(ctx, to, partitionsByTopic(items), questions[0].offsetQuery)
+	return requestOffsets(ctx, to, partitionsByTopic(items), questions[0].offsetQuery)
 }
 
 // listOffsets returns an offset for each of several partitions of a topic. If one partition has an error, listOffsets returns it.

@@ -3,7 +3,6 @@ package broker
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -23,9 +22,6 @@ type TopicInfo struct {
 	Ready bool
 	// Epochs are the partitions' leader epochs, -1 if the broker reports none.
 	Epochs []int32
-	// Followed is true if a partition has the node's leader endpoint among its replicas. Misplaced is true if one has no other,
-	// as happens to a topic that is created on the broker itself while the endpoint is registered.
-	Followed, Misplaced bool
 
 	hasOffsets bool // a log end offset is above 0; only awaitWritable sets it
 }
@@ -62,16 +58,13 @@ func (d describedTopics) info(name string, err error) (TopicInfo, error) {
 	return topicInfo(t), nil
 }
 
-func metadataTopics(names ...string) []kmsg.MetadataRequestTopic {
+func requestTopics(ctx context.Context, to kmsg.Requestor, names []string) (describedTopics, error) {
 	var topics []kmsg.MetadataRequestTopic
 	for _, name := range distinct(names) {
 		topics = append(topics, kmsg.MetadataRequestTopic{Topic: &name})
 	}
-	return topics
-}
 
-func requestTopics(ctx context.Context, to kmsg.Requestor, names []string) (describedTopics, error) {
-	resp, err := requestMetadata(ctx, to, metadataTopics(names...))
+	resp, err := requestMetadata(ctx, to, topics)
 	if err != nil {
 		return nil, err
 	}
@@ -132,10 +125,6 @@ func topicInfo(t *kmsg.MetadataResponseTopic) TopicInfo {
 	}
 	for _, p := range t.Partitions {
 		info.Ready = info.Ready && p.ErrorCode == 0 && p.Leader >= 0
-		if slices.Contains(p.Replicas, kafkawire.LeaderEndpointID) {
-			info.Followed = true
-			info.Misplaced = info.Misplaced || len(p.Replicas) == 1
-		}
 		if p.Partition >= 0 && p.Partition < info.Partitions {
 			info.Epochs[p.Partition] = max(p.LeaderEpoch, -1)
 		}

@@ -3,6 +3,7 @@ package broker
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net"
 	"testing"
@@ -43,7 +44,6 @@ func kmsgFrame(version int16, corr int32, batch []pending) []byte {
 // randomPending returns what a session may put into one request: sizes around those at
 // which length fields grow and bodies are no longer copied.
 func randomPending(rng *rand.Rand, n int) []pending {
-	const inlineBody = 4 << 10 // larger records are not copied into the frame
 	sizes := []int{0, 1, 65, 66, 67, 127, 128, inlineBody - 1, inlineBody, inlineBody + 1, 16<<10 - 61, 40000}
 	batch := make([]pending, n)
 	for i := range batch {
@@ -65,7 +65,7 @@ func checkFrame(t *testing.T, f *produceFrame, version int16, corr int32, batch 
 	t.Helper()
 	f.encode(version, corr, batch)
 	var got bytes.Buffer
-	if err := f.Send(&got); err != nil {
+	if err := f.writeTo(&got); err != nil {
 		t.Fatal(err)
 	}
 	if want := kmsgFrame(version, corr, batch); !bytes.Equal(got.Bytes(), want) {
@@ -87,6 +87,33 @@ func TestProduceFrame(t *testing.T) {
 		}
 		byTopic(many)
 		checkFrame(t, &f, version, 1, many)
+	}
+}
+
+// After writing, the frame does not keep committed entries alive.
+func TestProduceFrameReleasesRecords(t *testing.T) {
+	var f produceFrame
+	f.encode(maxProduceVersion, 1, []pending{{body: make([]byte, inlineBody+1)}, {body: make([]byte, keptBuffer)}})
+	if err := f.writeTo(io.Discard); err != nil {
+		t.Fatal(err)
+	}
+	for _, b := range f.bodies[:cap(f.bodies)] {
+		if b.bytes != nil {
+			t.Error("a body is still referenced")
+		}
+	}
+	for _, b := range f.pieces[:cap(f.pieces)] {
+		if b != nil {
+			t.Error("a piece is still referenced")
+		}
+	}
+	small := make([]pending, 2*keptBuffer/inlineBody)
+	for i := range small {
+		small[i].body = make([]byte, inlineBody)
+	}
+	f.encode(maxProduceVersion, 1, small)
+	if err := f.writeTo(io.Discard); err != nil || f.own != nil {
+		t.Errorf("%d bytes are kept, %v", cap(f.own), err)
 	}
 }
 
@@ -135,7 +162,7 @@ func BenchmarkProduceFrame(b *testing.B) {
 			var f produceFrame
 			for b.Loop() {
 				f.encode(maxProduceVersion, 1, batch)
-				if err := f.Send(w); err != nil {
+				if err := f.writeTo(w); err != nil {
 					b.Fatal(err)
 				}
 			}

@@ -13,19 +13,10 @@ type Profile struct {
 	RefusedCodecs []string `json:"refused_codecs,omitempty"`
 	ReadDefects
 	Transactions TransactionSupport `json:"transactions,omitzero"` // whether the broker can store transactions
-	Following    Following          `json:"following,omitzero"`    // whether the broker fetches its batches from the node
 	// Limitations are the broker's other differences from Kafka.
 	//
 	// It is nil until the broker has been examined.
 	Limitations []Limitation `json:"limitations,omitempty"`
-}
-
-// Following says whether a broker fetches its batches from its node, as a follower does from its leader.
-type Following struct {
-	Active bool   `json:"active"`           // if false, the node writes to the broker with Produce requests
-	Reason string `json:"reason,omitempty"` // why it is not active; empty while the node tests the broker
-	// Failed is true if the broker should be able to follow, and the node will try again.
-	Failed bool `json:"failed,omitempty"`
 }
 
 // ReadDefects are mistakes in a broker's responses to consumers. Only brokers in serial mode are

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"lockstep/internal/sys/watch"
 	"lockstep/kafkawire"
 )
 
@@ -28,14 +27,13 @@ type Reader struct {
 
 	offsets      *shared[offsetQuestion, listedOffsets]
 	smallFetches *shared[scanRange, fetchedPartitions]
-	sawEndpoint  watch.Recent // see followerreads.go
 }
 
 // NewReader returns a Reader. The first call connects.
 func NewReader(cfg Config) *Reader {
 	r := &Reader{cfg: cfg.WithDefaults()}
 	r.caller = newCaller(&r.cfg)
-	r.offsets = newShared(r.caller, partitionsPerRequest, r.requestSharedOffsets)
+	r.offsets = newShared(r.caller, partitionsPerRequest, requestSharedOffsets)
 	r.smallFetches = newShared(r.caller, sharedFetchBytes, requestRecords)
 	return r
 }

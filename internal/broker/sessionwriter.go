@@ -12,6 +12,9 @@ import (
 	"lockstep/internal/sys/failpoint"
 )
 
+// keptBuffer is the largest request buffer kept between requests.
+const keptBuffer = 4 << 20
+
 // busyRequests is how many full requests keep a broker busy. More of them in flight would
 // only delay batches that are queued later.
 const busyRequests = 2
@@ -150,7 +153,7 @@ func (s *Session) send(r *request) bool {
 	if err == nil {
 		failpoint.Hit(failpoint.AppendBefore)
 		if other == nil {
-			err = s.frame.Send(c.nc)
+			err = s.frame.writeTo(c.nc)
 		} else {
 			err = c.write(other, r.corr)
 		}

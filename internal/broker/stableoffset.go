@@ -3,8 +3,6 @@ package broker
 import (
 	"context"
 	"fmt"
-
-	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 // Isolation levels of ListOffsets.
@@ -17,9 +15,6 @@ const (
 // transaction, or else the log end offset. Kafka never reports one below its log start. The errors are those of LogEnd.
 func (r *Reader) StableOffset(ctx context.Context, topic string, partition int32) (int64, error) {
 	offset, err := r.listOffset(ctx, stableOffsets, topic, partition)
-	if HasCode(err, kerr.NotLeaderForPartition) {
-		offset, err = r.followersStableOffset(ctx, topic, partition)
-	}
 	if err != nil {
 		return 0, fmt.Errorf("read the stable offset of %s/%d: %w", topic, partition, err)
 	}

@@ -30,7 +30,6 @@ type changeKind uint8
 const (
 	changeValidate changeKind = iota
 	changeCreate
-	changeCreateFollowed
 	changeDelete
 	changeExtend
 	changeConfigure
@@ -43,7 +42,6 @@ type topicChange struct {
 	partitions int32 // that it adds
 	total      int32 // partitions after changeExtend
 	config     map[string]*string
-	followed   bool // the new partitions have the node's leader endpoint as their first replica
 }
 
 func (c topicChange) traits() coalesce.Traits {
@@ -73,33 +71,25 @@ func (a *Admin) change(ctx context.Context, c topicChange) error {
 }
 
 // requestChanges sends changes of one kind.
-func (a *Admin) requestChanges(ctx context.Context, to kmsg.Requestor, changes []topicChange) (changeResults, error) {
+func requestChanges(ctx context.Context, to kmsg.Requestor, changes []topicChange) (changeResults, error) {
 	switch changes[0].kind {
 	case changeDelete:
 		return requestDeletions(ctx, to, changes)
+	case changeExtend:
+		return requestPartitions(ctx, to, changes)
 	case changeConfigure:
 		return requestConfigChanges(ctx, to, changes)
-	case changeValidate:
-		return requestCreations(ctx, to, changes, placement{})
+	default:
+		return requestCreations(ctx, to, changes)
 	}
-
-	place, err := a.findPlacement(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if changes[0].kind == changeExtend {
-		return requestPartitions(ctx, to, changes, place)
-	}
-	return requestCreations(ctx, to, changes, place)
 }
 
-func requestCreations(ctx context.Context, to kmsg.Requestor, changes []topicChange, place placement) (changeResults, error) {
+func requestCreations(ctx context.Context, to kmsg.Requestor, changes []topicChange) (changeResults, error) {
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.TimeoutMillis = int32(adminTimeout / time.Millisecond)
 	req.ValidateOnly = changes[0].kind == changeValidate
 	for _, c := range changes {
 		t := kmsg.CreateTopicsRequestTopic{Topic: c.name, NumPartitions: c.partitions, ReplicationFactor: 1}
-		place.assignTopic(&t, c)
 		for name, value := range c.config {
 			t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: value})
 		}
@@ -137,11 +127,11 @@ func requestDeletions(ctx context.Context, to kmsg.Requestor, changes []topicCha
 	return results, nil
 }
 
-func requestPartitions(ctx context.Context, to kmsg.Requestor, changes []topicChange, place placement) (changeResults, error) {
+func requestPartitions(ctx context.Context, to kmsg.Requestor, changes []topicChange) (changeResults, error) {
 	req := kmsg.NewPtrCreatePartitionsRequest()
 	req.TimeoutMillis = int32(adminTimeout / time.Millisecond)
 	for _, c := range changes {
-		req.Topics = append(req.Topics, kmsg.CreatePartitionsRequestTopic{Topic: c.name, Count: c.total, Assignment: place.ofNewPartitions(c)})
+		req.Topics = append(req.Topics, kmsg.CreatePartitionsRequestTopic{Topic: c.name, Count: c.total})
 	}
 
 	resp, err := req.RequestWith(ctx, to)

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -26,18 +27,17 @@ func (a *Admin) firstStep(ctx context.Context, total int32) (int32, error) {
 	if err != nil {
 		return total, err
 	}
-	if Offers(offered, kmsg.CreatePartitions, 0) {
+	if slices.ContainsFunc(offered, func(api kmsg.ApiVersionsResponseApiKey) bool { return api.ApiKey == int16(kmsg.CreatePartitions) }) {
 		return stepOf(total), nil
 	}
 	return total, nil
 }
 
 // extendInSteps grows a topic from have to total partitions, and returns when the broker can append to all.
-func (a *Admin) extendInSteps(ctx context.Context, name string, followed bool, have, total int32) (info TopicInfo, err error) {
+func (a *Admin) extendInSteps(ctx context.Context, name string, have, total int32) (info TopicInfo, err error) {
 	for err == nil && have != total {
-		added := min(stepOf(total), total-have)
-		have += added
-		if err = a.change(ctx, topicChange{kind: changeExtend, name: name, partitions: added, total: have, followed: followed}); err == nil {
+		have = min(have+stepOf(total), total)
+		if err = a.change(ctx, topicChange{kind: changeExtend, name: name, partitions: stepOf(total), total: have}); err == nil {
 			info, err = a.awaitWritable(ctx, name, have)
 		}
 	}

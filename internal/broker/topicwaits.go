@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"lockstep/internal/sys/watch"
-	"lockstep/kafkawire"
 )
 
 // awaitWritable returns when the broker lists at least total partitions and can append to each.
@@ -134,10 +133,9 @@ func (t *topicWaits) takeDue(ctx context.Context) (due []*topicWait, next time.T
 func (t *topicWaits) ask(ctx context.Context, due []*topicWait) {
 	to := queued{t.caller, sending{reuse: reuseAndRepeat, asked: due[len(due)-1].due}}
 	listed := t.askMetadata(ctx, to, due)
-	isFollowed := func(w *topicWait) bool { return w.info.Followed }
-	isLed := func(w *topicWait) bool { return !w.info.Followed }
-	t.askLogEnds(ctx, to, consumerReplicaID, slices.DeleteFunc(slices.Clone(listed), isFollowed))
-	t.askLogEnds(ctx, to, kafkawire.DebuggingReplicaID, slices.DeleteFunc(listed, isLed))
+	if len(listed) > 0 {
+		t.askLogEnds(ctx, to, listed)
+	}
 	for _, w := range due {
 		w.due = nextPoll(w.began)
 	}
@@ -175,16 +173,13 @@ func (t *topicWaits) askMetadata(ctx context.Context, to queued, due []*topicWai
 	return listed
 }
 
-func (t *topicWaits) askLogEnds(ctx context.Context, to queued, replicaID int32, listed []*topicWait) {
-	if len(listed) == 0 {
-		return
-	}
+func (t *topicWaits) askLogEnds(ctx context.Context, to queued, listed []*topicWait) {
 	asked := make([]topicPartitions, len(listed))
 	for i, w := range listed {
 		asked[i] = topicPartitions{w.name, allPartitions(w.info.Partitions)}
 	}
 
-	ends, requestErr := requestOffsets(ctx, to, replicaID, partitionsByTopic(asked), logEnds)
+	ends, requestErr := requestOffsets(ctx, to, partitionsByTopic(asked), logEnds)
 	for _, w := range listed {
 		err := requestErr
 		if err == nil {

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -11,14 +10,11 @@ import (
 var usable = map[kmsg.Key][2]int16{
 	kmsg.AlterClientQuotas:            {0, 1},
 	kmsg.AlterConfigs:                 {0, 2},
-	kmsg.AlterPartitionAssignments:    {0, 0},
 	kmsg.AlterReplicaLogDirs:          {1, 2},
 	kmsg.AlterShareGroupOffsets:       {0, 0},
 	kmsg.AlterUserSCRAMCredentials:    {0, 0},
 	kmsg.DescribeUserSCRAMCredentials: {0, 0},
 	kmsg.ApiVersions:                  {0, 3},
-	kmsg.BrokerHeartbeat:              {1, 1},
-	kmsg.BrokerRegistration:           {4, 4}, // v4 is the first with features whose lowest level is 0
 	kmsg.ConsumerGroupDescribe:        {0, 1},
 	kmsg.CreateACLs:                   {1, 3}, // v1 is the first with pattern types (KIP-290)
 	kmsg.CreateDelegationToken:        {1, 1}, // only for kafkawire.WhoAmI
@@ -36,7 +32,6 @@ var usable = map[kmsg.Key][2]int16{
 	kmsg.DescribeProducers:            {0, 0},
 	kmsg.DescribeShareGroupOffsets:    {0, 1}, // v1 has the lag
 	kmsg.DescribeTransactions:         {0, 0},
-	kmsg.ElectLeaders:                 {1, 2},  // v1 is the first with unclean elections
 	kmsg.Fetch:                        {4, 12}, // v4 is the first with v2 batches, v13 the first with topic ids
 	kmsg.FindCoordinator:              {0, 3},  // v4 has several keys
 	kmsg.IncrementalAlterConfigs:      {0, 1},
@@ -54,7 +49,6 @@ var usable = map[kmsg.Key][2]int16{
 	kmsg.ReadShareGroupStateSummary:   {0, 0},
 	kmsg.SASLAuthenticate:             {0, 2},
 	kmsg.SASLHandshake:                {1, 1},
-	kmsg.UnregisterBroker:             {0, 0},
 	kmsg.WriteTxnMarkers:              {0, 1}, // they differ only in their encoding
 }
 
@@ -74,11 +68,4 @@ func (v versions) pick(key kmsg.Key) (int16, error) {
 			key.Name(), offered.MinVersion, offered.MaxVersion, lowest, highest)
 	}
 	return version, nil
-}
-
-// Offers reports whether a broker's newest version of an API is at least this one.
-func Offers(offered []kmsg.ApiVersionsResponseApiKey, key kmsg.Key, version int16) bool {
-	return slices.ContainsFunc(offered, func(api kmsg.ApiVersionsResponseApiKey) bool {
-		return api.ApiKey == int16(key) && api.MaxVersion >= version
-	})
 }

@@ -23,7 +23,7 @@ var readElsewhere = strings.Fields(`
 	broker.security_protocol broker.client_security_protocol broker.listeners
 	broker.client_certificates.server broker.client_certificates.ca_cert_file broker.client_certificates.ca_key_file
 	broker.ssl.cert_file broker.ssl.key_file broker.ssl.ca_file broker.sasl.mechanism broker.sasl.username broker.sasl.password_file
-	broker.authorizer_has_acls broker.request_timeout broker.forward_clients broker.given_up broker.log_dirs broker.trust_after broker.follow
+	broker.authorizer_has_acls broker.request_timeout broker.forward_clients broker.given_up broker.log_dirs broker.trust_after
 	raft.advertise raft.insecure raft.tls.cert_file raft.tls.key_file raft.tls.ca_file
 	recovery.copy_bytes_per_second recovery.spool_bytes recovery.write_segments recovery.scrub_interval
 	recovery.scrub_bytes_per_second recovery.save_bytes

@@ -15,7 +15,6 @@ import (
 
 	"lockstep/internal/broker"
 	"lockstep/internal/broker/examine"
-	"lockstep/internal/broker/leaderendpoint"
 	"lockstep/internal/cluster/announce"
 	"lockstep/internal/replica/apply"
 	"lockstep/internal/sys/watch"
@@ -52,7 +51,6 @@ type localBroker struct {
 	lasts    *broker.Readers // for LastBatch
 	space    *broker.Admin   // for disk usage requests, so that topic changes do not delay them
 	health   *broker.Health
-	endpoint *leaderendpoint.Endpoint
 	examiner *examine.Examiner // owned by the health check's goroutine
 	log      hclog.Logger
 
@@ -91,7 +89,6 @@ func newLocalBroker(cfg broker.Config) *localBroker {
 	b.lasts = broker.NewReaders(cfg, lastBatchReaders)
 	b.transactions.examiner = examine.NewTransactions(cfg, examine.ByNode)
 	b.health = broker.NewHealth(cfg, b.examine)
-	b.endpoint = leaderendpoint.New(b.endpointConfig())
 	return b
 }
 
@@ -104,7 +101,6 @@ func (b *localBroker) Open() error {
 	}
 	b.watchers.wg.Go(func() { b.watch(ctx) })
 	b.watchers.wg.Go(func() { b.watchTransactions(ctx) })
-	b.watchers.wg.Go(func() { b.endpoint.Run(ctx) })
 	if b.auth.protections != nil {
 		b.watchers.wg.Go(func() { b.auth.protections.Run(ctx) })
 	}
@@ -203,12 +199,10 @@ func (b *localBroker) refusedCodecs() []string {
 }
 
 func (b *localBroker) readDefects() server.ReadDefects {
-	defects := server.ReadDefects{MayFollow: b.endpoint.MayLead()}
 	if p := b.profile.Get(); p != nil {
-		defects.WaitsPerPartition = p.ReadDefects.WaitsPerPartition
-		defects.NoTimeSearch = p.ReadDefects.NoTimeSearch
+		return server.ReadDefects(p.ReadDefects)
 	}
-	return defects
+	return server.ReadDefects{}
 }
 
 // findLimitations probes where the broker's handling of topics differs from Kafka's. It runs in the background.
@@ -337,7 +331,6 @@ func (b *localBroker) Report() announce.BrokerReport {
 	if known := b.profile.Get(); known != nil {
 		p := *known
 		p.Limitations, p.Transactions = b.limitations.Get(), b.transactions.found.Get()
-		p.Following = b.endpoint.State().Get()
 		r.Profile = &p
 	}
 	return b.withAddedProtections(r)

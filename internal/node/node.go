@@ -93,9 +93,6 @@ func newNode(c core) (Process, error) {
 	n.broker = newLocalBroker(broker.Config{BootstrapServer: cfg.Broker.BootstrapServer, TLS: brokerTLS, SASL: brokerSASL,
 		Network: toBroker, RequestTimeout: cfg.Broker.RequestTimeout, Logger: log.Named("broker")})
 	n.broker.network = toBroker
-	if cfg.Broker.Follow {
-		n.broker.allowFollowing()
-	}
 	n.broker.transactions.enabled = cfg.Transactions.Enabled
 	n.broker.auth.knowsPrincipals = clientsHavePrincipals(cfg)
 	n.broker.auth.protections = protections.NewWatch(cfg, c.program.configFile, n.broker.Admin, log.Named("access"))
@@ -306,7 +303,6 @@ func (n *Node) setOrder() {
 		n.ports.gate.Run,
 		func(ctx context.Context) { n.ports.issued.Run(ctx, n.broker.health, n.broker.network) },
 		n.runThrottle,
-		n.switchLanes,
 		n.departures.exchange.Run,
 		n.departures.standalone.Run,
 		n.departures.decisions.Run,

@@ -46,7 +46,7 @@ func (n *Node) buildReplicas() (err error) {
 	}
 
 	r.notes = new(notes.Tables)
-	r.topics = topics.New(topics.Config{Self: cfg.Node.ID, Broker: replicaBroker{n.broker}, AwaitDefaults: true, Notes: r.notes.OfReplicas,
+	r.topics = topics.New(topics.Config{Self: cfg.Node.ID, Broker: n.broker, AwaitDefaults: true, Notes: r.notes.OfReplicas,
 		Segments: n.replicas.segments, Logger: log})
 	n.applier = apply.New(n.applierConfig())
 	n.applier.AwaitDecision = n.departures.decisions.AwaitDecision
@@ -67,16 +67,13 @@ func (n *Node) buildReplicas() (err error) {
 func (n *Node) applierConfig() apply.Config {
 	cfg := n.cfg
 	return apply.Config{Broker: n.broker, Topics: n.replicas.topics, Notes: n.replicas.notes, DataDir: cfg.DataDir, Segments: n.replicas.segments,
-		Endpoint:   endpointOfLanes{n.broker.endpoint},
 		GroupBytes: cfg.ApplierBytes(), CopySession: n.broker.copySession, Refills: n.throttle.Writes, SpoolLimit: n.spoolLimit, Away: n.hostedElsewhere,
 		LogDirs: cfg.Broker.LogDirs, TrustAfter: cfg.Broker.TrustAfter, Transactions: n.broker.transactions.examination(),
-		Peers: apply.Peers{
-			OthersDurable:  func(group uint32, index uint64) bool { return n.parts.Monitor.OthersDurable(group, index) },
-			AnotherDurable: func(group uint32, index uint64) bool { return n.parts.Monitor.AnotherDurable(group, index) },
-			LagsAsFollower: func(group uint32) bool { return n.parts.Monitor.LagsAsFollower(group) },
-			Awaited:        func(group uint32) bool { return n.raft.Group(group).Awaited() },
-		},
-		Logger: n.log}
+		OthersDurable:  func(group uint32, index uint64) bool { return n.parts.Monitor.OthersDurable(group, index) },
+		AnotherDurable: func(group uint32, index uint64) bool { return n.parts.Monitor.AnotherDurable(group, index) },
+		LagsAsFollower: func(group uint32) bool { return n.parts.Monitor.LagsAsFollower(group) },
+		Awaited:        func(group uint32) bool { return n.raft.Group(group).Awaited() },
+		Logger:         n.log}
 }
 
 func (n *Node) copyConfig() repair.CopyConfig {

@@ -39,9 +39,6 @@ func (n *Node) connectParts(cfg parts.Config) {
 
 // handBackSettings undoes what nodes have set on the broker's topics, and what earlier releases set on the broker.
 func (n *Node) handBackSettings(ctx context.Context) (busy []string, err error) {
-	if err := n.broker.endpoint.Leave(ctx); err != nil {
-		return nil, err
-	}
 	busy, err = n.replicas.topics.HandBack(ctx, n.broker, n.applier.Replicas().Idle)
 	return busy, errors.Join(err, n.broker.RestoreProducerExpiry(ctx))
 }

@@ -42,29 +42,22 @@ type groupAppends struct {
 	marking   atomic.Pointer[marking] // nil before the first batch
 }
 
-// marking says which of a group's batches are marked as certain.
+// marking says whether a group's batches are marked as certain.
 type marking struct {
-	certainty kafkawire.Certainty
-	until     time.Time
+	on    bool
+	until time.Time
 }
 
 // markingFor is how long a marking is used. The nodes report on their brokers as often.
 const markingFor = 250 * time.Millisecond
 
-func (ga *groupAppends) certainty(now time.Time) kafkawire.Certainty {
+func (ga *groupAppends) marksCertain(now time.Time) bool {
 	m := ga.marking.Load()
-	if m != nil && !now.After(m.until) {
-		return m.certainty
+	if rq := ga.requests; m == nil || now.After(m.until) {
+		m = &marking{rq.cfg.AcknowledgeAtCommit && rq.hasMinLevel() && rq.view.MayPromise(ga.group), now.Add(markingFor)}
+		ga.marking.Store(m)
 	}
-	m = &marking{until: now.Add(markingFor)}
-	if rq := ga.requests; rq.cfg.AcknowledgeAtCommit && rq.hasMinLevel() {
-		m.certainty = rq.view.Certainty(ga.group)
-	}
-	if ga.requests.node.FeatureLevel() < fsm.AllCertainLevel {
-		m.certainty = min(m.certainty, kafkawire.PlainCertain)
-	}
-	ga.marking.Store(m)
-	return m.certainty
+	return m.on
 }
 
 func newGroupAppends(rq *Requests) map[uint32]*groupAppends {
@@ -150,7 +143,7 @@ func (rq *Requests) append(in *partlog.Transaction, topic *proxy.Topic, partitio
 	}
 	a := &pendingAppend{of: rq.appends[g.ID], done: done, idempotent: batch.Batch.ProducerID() >= 0}
 	now := time.Now()
-	batch.Batch.SetCertainty(a.of.certainty(now))
+	batch.Batch.SetCertainMark(batch.Batch.MayBeCertain() && a.of.marksCertain(now))
 	a.Batch = proposer.Batch{Part: batch, Transaction: in, Proposed: now, OutcomeTimeout: outcomeTimeout(a.idempotent, deadline.Sub(now)), Owner: a}
 	a.of.deadlines.add(a, deadline)
 	tracemark.Note(tracemark.Proposed, now.UnixNano())

@@ -72,7 +72,7 @@ type View interface {
 	Announcements() map[int32]*announce.Announcement
 	GroupOf(topic uint64, partition int32) *raftnode.Group
 	LeadershipConfirmed() bool
-	Certainty(g *raftnode.Group) kafkawire.Certainty
+	MayPromise(g *raftnode.Group) bool
 	RetentionSettings() announce.RetentionSettings
 }
 

@@ -151,7 +151,7 @@ func (c *Transactions) endHere(ctx context.Context, q endRequest) (response endR
 	return response, err
 }
 
-// awaitMarkers returns nil when the markers of a committed end are on this node's broker, or promised.
+// awaitMarkers returns nil when this node's broker has the markers of a committed end.
 func (c *Transactions) awaitMarkers(ctx context.Context, e *proposedEnd, result *fsm.Result) error {
 	markers := result.Transaction.Markers
 	visible, start := c.ends.waits(e, len(markers))

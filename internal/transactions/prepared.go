@@ -31,7 +31,7 @@ type endRequest struct {
 	End   fsm.EndTransaction `json:"end"`
 }
 
-// endResponse is sent when every marker is on the leader's broker, or promised. No truncation removes them then.
+// endResponse is sent when the leader's broker has every marker. No truncation removes them then.
 type endResponse struct {
 	Differing []fsm.TP `json:"differing,omitempty"` // partitions with the opposite outcome; only after a quorum recovery
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/kafkaconfig"
-	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
 	"lockstep/proxy/rights"
@@ -243,9 +242,8 @@ func brokerNodeID(r *client.Request) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	brokers := kafkawire.RealBrokers(resp)
-	if len(brokers) != 1 { // not a single-node broker: names stay as they are
+	if len(resp.Brokers) != 1 { // not a single-node broker: names stay as they are
 		return strconv.Itoa(int(r.Cluster.View().Self)), nil
 	}
-	return strconv.Itoa(int(brokers[0].NodeID)), nil
+	return strconv.Itoa(int(resp.Brokers[0].NodeID)), nil
 }

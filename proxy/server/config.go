@@ -128,11 +128,10 @@ func (a *Admission) complete() {
 	}
 }
 
-// ReadDefects are bugs and limits of the local broker that the node hides from consumers.
+// ReadDefects are bugs of the local broker that the node hides from consumers.
 type ReadDefects struct {
 	WaitsPerPartition bool // a Fetch waits its whole time for one partition after the other
 	NoTimeSearch      bool // a search by timestamp gives a wrong offset
-	MayFollow         bool // it may be a follower of its node, and so refuse what only a leader serves
 }
 
 // Listener is one Kafka port.

@@ -93,7 +93,7 @@ func (f *fetchState) outOfRange(p *fetchPart) (code int16, start int64) {
 func (f *fetchState) logStart(ctx context.Context, p *fetchPart) (int64, error) {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.SetVersion(1)
-	req.ReplicaID = f.r.c.srv.listingReplicaID()
+	req.ReplicaID = -1
 	asked := kmsg.NewListOffsetsRequestTopicPartition()
 	asked.Partition = p.partition
 	asked.Timestamp = earliestTimestamp

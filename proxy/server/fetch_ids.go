@@ -26,7 +26,7 @@ type namedTopic struct {
 	entries int
 }
 
-// translateFetch turns a full request of another version into one of the broker's version. If the request has topic ids, it returns
+// translateFetch turns a full request of a newer version into one of the broker's version. If the request has topic ids, it returns
 // their names.
 func translateFetch(r *request, req *kmsg.FetchRequest, version int16) (named namedTopics) {
 	if req.Version > kafkawire.LastFetchByName {

@@ -36,17 +36,14 @@ type fetchForm struct {
 // a full Fetch in the broker's version, unless rewriteFetch has responded with an error.
 func rewriteFetch(r *request) (form fetchForm, responded bool, err error) {
 	form.version = r.BrokerVersion(r.Key, min(r.Version, kafkawire.LastFetchByName))
-	if form.version < kafkawire.FirstFollowerFetch && r.c.srv.cfg.BrokerDefects().MayFollow {
-		form.version = kafkawire.FirstFollowerFetch
-	}
 	all := &r.c.clientState.fetches
 	earlier := all.read
 	all.read++
 
 	id, epoch := kafkawire.FetchSessionOf(r.Version, r.Body)
 	inSession := id != 0 || epoch != -1
-	translated := r.Version != form.version
-	if !inSession && !translated {
+	newer := r.Version > form.version
+	if !inSession && !newer {
 		return form, false, nil
 	}
 	incremental := fetchsession.Incremental(epoch)
@@ -70,11 +67,11 @@ func rewriteFetch(r *request) (form fetchForm, responded bool, err error) {
 			return form, true, nil
 		}
 	}
-	if translated {
+	if newer {
 		form.named = translateFetch(r, req, form.version)
 		form.rack = req.Rack
 	}
-	if translated || incremental {
+	if newer || incremental {
 		return form, false, r.replace(req)
 	}
 	return form, false, nil

@@ -35,7 +35,7 @@ func (s *Server) listOffsets(r *client.Request, req *kmsg.ListOffsetsRequest) (k
 	kept := trimmedLogs(r, req)
 	brokerReq := *req
 	brokerReq.Topics = nil
-	brokerReq.ReplicaID = s.listingReplicaID()
+	brokerReq.ReplicaID = -1
 	brokerReq.SetVersion(min(r.Version, 9)) // 10 and 11 are about tiered storage
 	for _, t := range req.Topics {
 		var parts []kmsg.ListOffsetsRequestTopicPartition
@@ -63,9 +63,6 @@ func (s *Server) listOffsets(r *client.Request, req *kmsg.ListOffsetsRequest) (k
 		r.NoteBroker(err)
 		resp.refuseAll(&brokerReq, kerr.NotLeaderForPartition.Code)
 		return resp.ListOffsetsResponse, nil
-	}
-	if brokerReq.ReplicaID == kafkawire.DebuggingReplicaID && req.IsolationLevel == kafkawire.ReadCommitted {
-		hideUnstable(r, req, got)
 	}
 	s.correctSearches(r, req, got)
 	hideUnfinishedGaps(r, req, got)

@@ -29,15 +29,12 @@ type Report struct {
 	Aborted []string
 }
 
-// HandBack makes a broker fit to serve clients itself. It gives the topics their own replicas and configs, ends their open
-// transactions, which no coordinator would do, and undoes the node's settings on the broker. The state may be empty, and the call may
-// be repeated. No node may run on the broker.
+// HandBack makes a broker fit to serve clients itself. It gives the topics their own configs, ends their open transactions, which
+// no coordinator would do, and undoes the node's settings on the broker. The state may be empty, and the call may be repeated. No
+// node may run on the broker.
 func HandBack(ctx context.Context, b *broker.Admin, s State) (r Report, err error) {
 	if err := b.LearnConfigNames(ctx); err != nil {
 		return r, fmt.Errorf("ask the broker for its config names: %w", err)
-	}
-	if err := b.RemoveEndpoint(ctx); err != nil {
-		return r, err
 	}
 	topics, err := b.Topics(ctx)
 	if err != nil {

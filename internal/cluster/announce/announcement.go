@@ -11,7 +11,6 @@ import (
 	"lockstep/internal/cluster/fitness"
 	"lockstep/internal/replica/apply/topics"
 	"lockstep/internal/sys/finding"
-	"lockstep/kafkawire"
 )
 
 const (
@@ -117,7 +116,7 @@ type BrokerReport struct {
 	// AuthorizerSettings says which of the authorizer's settings the broker has. Kafka hides their values. It is nil if
 	// that is not known.
 	AuthorizerSettings map[string]bool `json:"authorizer_settings,omitempty"`
-	// ApacheKafka says that the broker accepts every uncompressed batch that has passed the proxy's check.
+	// ApacheKafka says that the broker accepts every certain batch.
 	ApacheKafka bool `json:"apache_kafka,omitempty"`
 	// Profile is nil until the broker has been up once.
 	Profile *broker.Profile `json:"profile,omitempty"`
@@ -127,17 +126,6 @@ type BrokerReport struct {
 	MetadataVersion int16 `json:"metadata_version,omitempty"`
 	// Topics are some of Lockstep's topics on the broker, with the broker's own topic ids.
 	Topics []topics.Bound `json:"topics,omitempty"`
-}
-
-// Certainty says which batches the broker cannot refuse.
-func (b BrokerReport) Certainty() kafkawire.Certainty {
-	switch {
-	case !b.ApacheKafka:
-		return kafkawire.NoneCertain
-	case b.Profile != nil && b.Profile.Following.Active:
-		return kafkawire.AllCertain
-	}
-	return kafkawire.PlainCertain
 }
 
 // ServesClients reports whether clients may be sent to the broker's node.

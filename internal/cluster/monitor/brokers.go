@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"lockstep/internal/raft/raftnode"
-	"lockstep/kafkawire"
 )
 
 // BrokerAPIs returns each broker's last known API versions. The proxy offers clients their intersection.
@@ -28,26 +27,21 @@ func (m *Monitor) Authorizers() (with, without bool) {
 	return with, without
 }
 
-// Certainty says which of a Raft group's batches may be acknowledged before a broker has them. Every member's broker must be known to
-// accept them. Another member must also have complete replicas, so that one quarantine cannot leave a batch without a broker.
-func (m *Monitor) Certainty(g *raftnode.Group) kafkawire.Certainty {
-	latest, live := m.store.latest(), m.Announcements()
-	least := kafkawire.AllCertain
-	hasSecond := false
+// MayPromise reports whether a Raft group's batches may be acknowledged before a broker has them. Every member's broker must be
+// known to be Apache Kafka. Another member must also have complete replicas, so that one quarantine cannot leave a batch
+// without a broker.
+func (m *Monitor) MayPromise(g *raftnode.Group) bool {
+	latest, live, hasSecond := m.store.latest(), m.Announcements(), false
 	for _, s := range g.Servers() {
 		if s.Node == m.node.Witness() {
 			continue
 		}
-		if latest[s.Node] == nil {
-			return kafkawire.NoneCertain
+		if a := latest[s.Node]; a == nil || !a.Broker.ApacheKafka {
+			return false
 		}
-		least = min(least, latest[s.Node].Broker.Certainty())
 		if a := live[s.Node]; a != nil && s.Node != m.cfg.Self && !m.Gone(s.Node) && a.Broker.Up && a.Groups[g.ID].Table.Damaged() == 0 {
 			hasSecond = hasSecond || slices.Contains(g.Voters(), s.Node)
 		}
 	}
-	if !hasSecond {
-		return kafkawire.NoneCertain
-	}
-	return least
+	return hasSecond
 }

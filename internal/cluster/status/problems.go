@@ -35,9 +35,6 @@ func (s *Cluster) addProblems(n *Node) {
 	if n.Drained {
 		s.add(drainedFinding(n))
 	}
-	if p := n.Broker.Profile; p != nil && p.Following.Failed {
-		s.add(finding.New(finding.BrokerNotFollowing, "the broker of node %d does not follow its node: %s", n.ID, p.Following.Reason).At(n.ID))
-	}
 }
 
 // addFormerTopics reports a broker with topics of an earlier cluster. a is nil if the node is unreachable.

@@ -16,9 +16,6 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 )
 
-// leaderEndpointID is the second broker that a broker lists while it follows its node.
-const leaderEndpointID = 2_147_000_000
-
 const (
 	retryAfter = 100 * time.Millisecond
 	// fetchWait is short because a consumer closes only after its last Fetch.
@@ -101,9 +98,7 @@ func (c Client) Metadata(ctx context.Context) (Metadata, error) {
 		m.ClusterID = *resp.ClusterID
 	}
 	for _, b := range resp.Brokers {
-		if b.ID() != leaderEndpointID {
-			m.Brokers[b.ID()] = b.Addr()
-		}
+		m.Brokers[b.ID()] = b.Addr()
 	}
 	return m, nil
 }

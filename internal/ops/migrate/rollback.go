@@ -133,9 +133,6 @@ func (m *migration) restoreConfigs(ctx context.Context) (err error) {
 	}
 	own := broker.NewAdmin(m.access)
 	defer func() { err = errors.Join(err, own.Close()) }()
-	if err := own.RemoveEndpoint(ctx); err != nil {
-		return err
-	}
 
 	for _, name := range slices.Sorted(maps.Keys(current)) {
 		before, noted := m.record.Topics[name]

@@ -34,8 +34,6 @@ type Config struct {
 	Notes  *notes.Tables  // the caller opens them before the applier, and closes them after it
 	// CopySession returns one of CopySessions connections for batches copied from peers.
 	CopySession func(ctx context.Context, n int) (Session, error)
-	// Endpoint is nil if the broker is only written with Produce requests.
-	Endpoint LeaderEndpoint
 	// Refills throttles appends from the Raft log to a broker that has lost data.
 	Refills *throttle.Gate
 	// Segments writes new replicas as segment files.
@@ -51,20 +49,6 @@ type Config struct {
 	TrustAfter time.Duration
 	// CheckpointSpacing is the distance between two candidate checkpoints, in bytes of Raft log (default 4 MiB).
 	CheckpointSpacing int64
-	// Peers says what the other nodes have of the Raft logs.
-	Peers Peers
-	// SpoolLimit returns the size limit of a Raft group's spool, given its current size. It is called like the functions of Peers.
-	SpoolLimit func(held int64) int64
-	// Away reports whether other nodes host a partition, and this one does not. Any goroutine may call it.
-	Away func(fsm.TP) bool
-	// Transactions says whether the broker passed the test of transactions (package examine). nil: transactions are turned off.
-	Transactions *watch.Value[broker.TransactionSupport]
-
-	Logger hclog.Logger
-}
-
-// Peers decides whether this node may trim entries that its own broker does not have.
-type Peers struct {
 	// OthersDurable reports whether a majority of the other nodes' brokers has a Raft group's entries on disk up to an index. Only
 	// then may this node trim entries that its own broker does not have yet. One goroutine calls it, and it must not block.
 	OthersDurable func(group uint32, index uint64) bool
@@ -76,6 +60,14 @@ type Peers struct {
 	// Awaited reports whether the other nodes retain a Raft group's log for this broker, as in a cluster with a witness. This node
 	// then never trims entries that its broker is missing. It is called like OthersDurable.
 	Awaited func(group uint32) bool
+	// SpoolLimit returns the size limit of a Raft group's spool, given its current size. It is called like OthersDurable.
+	SpoolLimit func(held int64) int64
+	// Away reports whether other nodes host a partition, and this one does not. Any goroutine may call it.
+	Away func(fsm.TP) bool
+	// Transactions says whether the broker passed the test of transactions (package examine). nil: transactions are turned off.
+	Transactions *watch.Value[broker.TransactionSupport]
+
+	Logger hclog.Logger
 }
 
 const (

@@ -277,13 +277,13 @@ func (conn *connection) skipPresent() (agreed bool, err error) {
 		it := p.pending[0]
 		switch {
 		case it.End() < conn.end:
-			p.drop(1, 0)
+			p.drop(0)
 		case it.End() == conn.end:
 			if err := conn.compareLast(p.l.tp.Topic, &it, p.l.compacted.Load()); err != nil {
 				return false, err
 			}
 			p.last = it.WithoutBytes()
-			p.drop(1, conn.end)
+			p.drop(conn.end)
 			conn.countAgreed()
 			return true, nil
 		case it.Base < conn.end && conn.mayContinue(&it):

@@ -286,7 +286,7 @@ func (f *feeder) overLimit() (over bool, limit int64) {
 // mayRelyOnPeers reports whether this node may drop batches that its broker is missing, and copy them from a peer later. In a
 // cluster with a witness it normally may not, because its disk holds the second copy of those batches.
 func (f *feeder) mayRelyOnPeers() bool {
-	return !f.a.cfg.Peers.Awaited(f.id)
+	return !f.a.cfg.Awaited(f.id)
 }
 
 // forceCheckpoint moves the checkpoint past entries that the broker is missing, so that a full Raft log can be trimmed. It does so
@@ -297,10 +297,10 @@ func (f *feeder) forceCheckpoint() {
 		return
 	}
 	up := f.a.brokerUp()
-	lags := f.a.cfg.Peers.LagsAsFollower(f.id)
+	lags := f.a.cfg.LagsAsFollower(f.id)
 	var chosen *pendingCheckpoint
 	for _, c := range f.stalledCandidates(up && !lags) {
-		if f.a.cfg.Peers.OthersDurable(f.id, c.index) { // without a lock, because it may call this applier
+		if f.a.cfg.OthersDurable(f.id, c.index) { // without a lock, because it may call this applier
 			chosen = c
 			break
 		}

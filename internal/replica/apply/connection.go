@@ -17,8 +17,7 @@ import (
 // lane's goroutine uses it.
 type connection struct {
 	p       *pipe
-	sess    Session // carries no batch if the broker fetches them, but still shows that it has restarted
-	writer  writer
+	sess    Session
 	permit  *topics.Permit
 	copies  *copySession       // nil before the first copied batch
 	results chan broker.Result // responses, in the order of the appends; nil before the first
@@ -56,16 +55,11 @@ func (p *pipe) connect(ctx context.Context) (*connection, error) {
 	if err != nil {
 		return nil, err
 	}
-	conn := &connection{p: p, sess: sess, permit: permit}
-	if err := conn.chooseWriter(ctx); err != nil {
-		permit.Release()
-		return nil, err
-	}
-	return conn, nil
+	return &connection{p: p, sess: sess, permit: permit}, nil
 }
 
 func (conn *connection) close() {
-	conn.writer.drain()
+	conn.p.drain(conn)
 	conn.permit.Release()
 }
 
@@ -75,9 +69,11 @@ func (conn *connection) wait(ctx context.Context, awaited <-chan struct{}) error
 	conn.p.l.readAhead() // not earlier, because the phase may have freed memory that the catch-up needs
 	select {
 	case <-conn.p.l.requests.wake:
-		return conn.writer.collect()
+		return nil
 	case <-awaited:
 		return nil
+	case r := <-conn.results:
+		return conn.p.handleResponse(&r, conn)
 	case <-conn.sess.Done():
 		return errConnectionLost
 	case <-conn.permit.Revoked:
@@ -153,8 +149,8 @@ func (conn *connection) sendDue(ctx context.Context, examined <-chan struct{}) (
 	if p.oldRefusal {
 		_, awaited = p.l.f.leaderApplied.Changed()
 	}
-	if settings, err := conn.writer.send(ctx); settings != nil || err != nil {
+	if settings, err := p.send(ctx, conn); settings != nil || err != nil {
 		return settings, err
 	}
-	return awaited, nil
+	return awaited, conn.checkEnd(ctx)
 }

@@ -63,7 +63,6 @@ func newFeeder(a *Applier, id uint32, log Log) *feeder {
 	f := &feeder{a: a, id: id, log: log, checkpoints: checkpointer{requested: make(chan struct{}, 1), spacing: a.cfg.CheckpointSpacing, deleting: make(map[uint64]uint64)},
 		lanes: make(map[fsm.TP]laneInput)}
 	f.sources = catchup.Sources{Log: log, Index: logindex.New(a.cfg.DataDir), LogReads: backlog.NewReads(a.brokerUp), SpoolReads: backlog.NewReads(a.brokerUp)}
-	f.linger.endpoint = a.cfg.Endpoint
 	f.renewReader()
 	return f
 }

@@ -13,9 +13,6 @@ import (
 type following struct {
 	l       *lane
 	certain backlog.Promises // the certain batches that the broker does not have yet
-	// markersAreCertain is set while the transactions' batches are. No marker is ever truncated for its own sake, but its producer
-	// may run ahead of the broker only where its batches do.
-	markersAreCertain bool
 
 	tail      backlog.Tail
 	expiry    *time.Timer // of the tail; nil unless it runs

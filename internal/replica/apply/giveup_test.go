@@ -17,7 +17,7 @@ func TestEntriesAreGivenUpAsFarAsPeersHaveThem(t *testing.T) {
 	const behind, sends = 40, 400
 	var head atomic.Uint64
 	w := newTrustingWorld(t, 1, func(c *Config) {
-		c.Peers.OthersDurable = func(_ uint32, index uint64) bool { return index+behind <= head.Load() }
+		c.OthersDurable = func(_ uint32, index uint64) bool { return index+behind <= head.Load() }
 	})
 	w.open(1, 1, "a", 0)
 	w.send(tpA, 1)
@@ -43,7 +43,7 @@ func TestEntriesAreGivenUpOnlyWithPermission(t *testing.T) {
 	var mu sync.Mutex
 	allowed := false
 	w := newTrustingWorld(t, 1, func(c *Config) {
-		c.Peers.OthersDurable = func(group uint32, index uint64) bool {
+		c.OthersDurable = func(group uint32, index uint64) bool {
 			mu.Lock()
 			defer mu.Unlock()
 			return allowed && group == 1 && index > 0
@@ -104,8 +104,8 @@ func TestEntriesAreGivenUpOnlyWithPermission(t *testing.T) {
 func TestSlowFollowerGivesUpEntries(t *testing.T) {
 	t.Parallel()
 	w := newTrustingWorld(t, 1, func(c *Config) {
-		c.Peers.OthersDurable = func(uint32, uint64) bool { return true }
-		c.Peers.LagsAsFollower = func(uint32) bool { return true }
+		c.OthersDurable = func(uint32, uint64) bool { return true }
+		c.LagsAsFollower = func(uint32) bool { return true }
 		c.LaneBytes = 1 // so that the lane depends on the log
 	})
 	w.open(1, 1, "a", 0)
@@ -135,8 +135,8 @@ func TestAwaitedBrokerKeepsItsEntries(t *testing.T) {
 	var excused atomic.Bool
 	var rounds atomic.Int64
 	w := newTrustingWorld(t, 1, func(c *Config) {
-		c.Peers.OthersDurable = func(uint32, uint64) bool { return true }
-		c.Peers.Awaited = func(uint32) bool { rounds.Add(1); return !excused.Load() }
+		c.OthersDurable = func(uint32, uint64) bool { return true }
+		c.Awaited = func(uint32) bool { rounds.Add(1); return !excused.Load() }
 	})
 	w.open(1, 1, "a", 0)
 	w.send(tpA, 3)

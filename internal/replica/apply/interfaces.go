@@ -8,7 +8,6 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
-	"lockstep/internal/broker/leaderendpoint"
 	"lockstep/internal/replica/apply/catchup"
 	"lockstep/internal/replica/apply/loading"
 	"lockstep/internal/replica/apply/topics"
@@ -27,19 +26,6 @@ type Session interface {
 	Fences() bool
 	// Done is closed when the connection is lost.
 	Done() <-chan struct{}
-}
-
-// LeaderEndpoint lets the broker fetch batches as a follower. leaderendpoint.Endpoint describes the methods.
-type LeaderEndpoint interface {
-	Open(ctx context.Context, p broker.Partition, wake chan<- struct{}) (FollowerSession, error)
-	Hurry()
-}
-
-// FollowerSession appends to one partition that the broker fetches. leaderendpoint.Session describes the methods.
-type FollowerSession interface {
-	Offer(batches []leaderendpoint.Batch, mayWait bool)
-	Stored() (end int64, err error)
-	Close(ctx context.Context)
 }
 
 // Broker is the local broker. Any goroutine may call its methods.

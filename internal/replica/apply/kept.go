@@ -61,5 +61,5 @@ func (f *feeder) releaseKept() {
 // No lock is held, because Config.AnotherDurable may call this applier.
 func (l *lane) needsNoKeeping(kept store.Kept, upTo uint64) bool {
 	isGivenUp := slices.ContainsFunc(l.a.lost.get().Of(l.tp), func(r fsm.Loss) bool { return r.To > kept.Offset })
-	return kept.Index <= l.f.cache.checkpointIndex.Load() || isGivenUp || l.a.cfg.Peers.AnotherDurable(l.f.id, upTo)
+	return kept.Index <= l.f.cache.checkpointIndex.Load() || isGivenUp || l.a.cfg.AnotherDurable(l.f.id, upTo)
 }

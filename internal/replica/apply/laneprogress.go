@@ -25,9 +25,6 @@ type laneProgress struct {
 	prevBatch  backlog.Item // the batch before the lane's first one
 	startIndex uint64       // Raft index of the checkpoint or entry that the lane started from
 	oldest     uint64       // Raft index of the oldest batch that the broker is missing, 0 if none; valid while the log is compared
-
-	fetches  bool // the broker fetches the batches of the newest connection
-	produces bool // it gets them in Produce requests
 }
 
 // ack notes that the broker has every batch below end.

@@ -27,18 +27,14 @@ const (
 
 // groupLinger is what a group's lanes share about lingering batches. Any goroutine may use it.
 type groupLinger struct {
-	allowed  atomic.Bool
-	session  atomic.Pointer[Session] // the session of the newest lingering batch; nil: none yet
-	endpoint LeaderEndpoint          // Config.Endpoint
+	allowed atomic.Bool
+	session atomic.Pointer[Session] // the session of the newest lingering batch; nil: none yet
 }
 
 // hurry sends all lingering batches now.
 func (l *groupLinger) hurry() {
 	if s := l.session.Load(); s != nil {
 		(*s).Hurry()
-	}
-	if l.endpoint != nil {
-		l.endpoint.Hurry()
 	}
 }
 
@@ -77,7 +73,7 @@ func (l *lane) unawaited(s *laneState, end int64, now time.Time) bool {
 	if len(s.requests.waiters) > 0 || !now.After(s.requests.readUntil) {
 		return false
 	}
-	keepsUp := s.cursor.source == fromFeeder && (s.progress.fetches || s.queue.Load.Batches <= maxLaneLingering)
+	keepsUp := s.cursor.source == fromFeeder && s.queue.Load.Batches <= maxLaneLingering
 	return keepsUp && s.serves() && s.progress.acked >= max(s.progress.required, l.start.get().want)
 }
 
@@ -95,27 +91,22 @@ func (p *pipe) mayLinger(conn *connection, it *backlog.Item, now time.Time) bool
 		return false
 	}
 
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.unawaited(&l.laneState, it.End(), now) {
+		return false
+	}
+	l.progress.lingerEnd = it.End()
 	if s := l.f.linger.session.Load(); s == nil || *s != conn.sess {
 		l.f.linger.session.Store(new(conn.sess))
 	}
-	return l.beginLinger(it.End(), now)
-}
-
-// beginLinger reports whether the batches below an offset may linger, and notes it if so.
-func (l *lane) beginLinger(end int64, now time.Time) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if !l.unawaited(&l.laneState, end, now) {
-		return false
-	}
-	l.progress.lingerEnd = end
 	return true
 }
 
-// checkLinger sends a lingering batch now if a waiter arrived between beginLinger and the append.
-func (p *pipe) checkLinger(now time.Time) {
+// checkLinger sends a lingering batch now if a waiter arrived between mayLinger and the append.
+func (p *pipe) checkLinger(conn *connection, now time.Time) {
 	s := p.l.view()
 	if !p.l.unawaited(s, s.progress.lingerEnd, now) {
-		p.l.f.linger.hurry()
+		conn.sess.Hurry()
 	}
 }

@@ -72,8 +72,14 @@ func (m *markerAttempts) note(r *broker.Result) {
 
 // sendMarker sends the first pending item, or returns what it waits for. Nothing is in flight.
 func (p *pipe) sendMarker(conn *connection, it *backlog.Item) (decision <-chan struct{}, err error) {
-	if decision, err := p.awaitedDecision(it); decision != nil || err != nil {
-		return decision, err
+	if it.Outcome == partlog.Undecided {
+		return nil, repair.CauseDivergent.Errorf("the marker for offset %d was copied without its outcome", it.Base)
+	}
+	if await := p.l.a.AwaitDecision; await != nil && it.Outcome == partlog.Commit {
+		if decision = await(it.Writer(), p.l.tp, it.End()); decision != nil {
+			p.askForLaterDecisions()
+			return decision, nil
+		}
 	}
 	attempt, err := p.nextAttempt(it)
 	if err != nil {
@@ -85,20 +91,6 @@ func (p *pipe) sendMarker(conn *connection, it *backlog.Item) (decision <-chan s
 	p.markers.inFlight = true
 	p.submit(conn, broker.Append{Marker: m})
 	failpoint.Hit(failpoint.MarkerSent)
-	return nil, nil
-}
-
-// awaitedDecision returns what a marker waits for, or nil if the broker may get it.
-func (p *pipe) awaitedDecision(it *backlog.Item) (decision <-chan struct{}, err error) {
-	if it.Outcome == partlog.Undecided {
-		return nil, repair.CauseDivergent.Errorf("the marker for offset %d was copied without its outcome", it.Base)
-	}
-	if await := p.l.a.AwaitDecision; await != nil && it.Outcome == partlog.Commit {
-		if decision = await(it.Writer(), p.l.tp, it.End()); decision != nil {
-			p.askForLaterDecisions()
-			return decision, nil
-		}
-	}
 	return nil, nil
 }
 
@@ -167,7 +159,7 @@ func (p *pipe) handleMarkerResponse(r *broker.Result, conn *connection) error {
 	} else {
 		m.endCheck.Reset(endCheckAfter)
 	}
-	p.appended(conn, 1)
+	p.appended(conn)
 	return nil
 }
 

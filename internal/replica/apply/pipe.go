@@ -10,7 +10,6 @@ import (
 	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/failpoint"
-	"lockstep/internal/sys/watch"
 )
 
 // maxSequenceRefusals is the number of consecutive sequence errors after which the lane quarantines the partition.
@@ -71,8 +70,13 @@ func (p *pipe) send(ctx context.Context, conn *connection) (settings <-chan stru
 		if ready, err := conn.route(ctx, it, now); !ready || err != nil {
 			return nil, err
 		}
-		if err := p.noteOrigin(it); err != nil {
+		if err := p.noteFlatEnd(it); err != nil {
 			return nil, err
+		}
+		if it.Copied {
+			if err := l.copied.trust.MarkCopied(); err != nil {
+				return nil, err
+			}
 		}
 		if it.Kind == partlog.Marker {
 			return p.sendMarker(conn, it)
@@ -82,18 +86,10 @@ func (p *pipe) send(ctx context.Context, conn *connection) (settings <-chan stru
 		lingers := p.mayLinger(conn, it, now)
 		p.submit(conn, broker.Append{Head: head, Body: body, MayWait: lingers})
 		if lingers {
-			p.checkLinger(now)
+			p.checkLinger(conn, now)
 		}
 	}
 	return nil, nil
-}
-
-// noteOrigin stores what must be known of a copied item before the broker gets it.
-func (p *pipe) noteOrigin(it *backlog.Item) error {
-	if err := p.noteFlatEnd(it); err != nil || !it.Copied {
-		return err
-	}
-	return p.l.copied.trust.MarkCopied()
 }
 
 // submit gives the next pending item to the session.
@@ -105,13 +101,9 @@ func (p *pipe) submit(conn *connection, a broker.Append) {
 		conn.results = make(chan broker.Result, backlog.MaxInFlight)
 	}
 	results := conn.results
-	wake := p.l.requests.wake
 	a.Topic = p.l.name
 	a.Partition = p.l.tp.Partition
-	conn.inUse().Append(a, func(r broker.Result) {
-		results <- r
-		watch.Signal(wake)
-	})
+	conn.inUse().Append(a, func(r broker.Result) { results <- r })
 }
 
 // canPipeline reports whether the next batch may be sent before the response to the previous one. That is safe only if
@@ -137,7 +129,22 @@ func (p *pipe) handleResponse(r *broker.Result, conn *connection) error {
 		return p.handleMarkerResponse(r, conn)
 	}
 	if r.Code != 0 {
-		return p.handleRefusal(&appendError{code: r.Code, message: r.Message, ofTransaction: p.pending[0].Kind == partlog.Transactional}, conn)
+		ref := &appendError{code: r.Code, message: r.Message, ofTransaction: p.pending[0].Kind == partlog.Transactional}
+		permanent := p.failures.isPermanent(ref, &p.pending[0])
+		switch {
+		case permanent && p.replaceKeyless(ref, conn):
+			return fmt.Errorf("%w: the broker rejects records without a key in a compacted topic", errReconnect)
+		case permanent && p.pending[0].Copied:
+			return repair.CauseRefused.Errorf("%v at offset %d: this broker refuses a batch that the other brokers have", ref, p.pending[0].Base)
+		case permanent:
+			p.holdRefused(ref)
+		case ref.badSequence():
+			p.sequenceRefusals++
+			if p.sequenceRefusals >= maxSequenceRefusals {
+				return repair.CauseRefused.Errorf("%v at offset %d, %d times in a row", ref, p.pending[0].Base, p.sequenceRefusals)
+			}
+		}
+		return ref
 	}
 	it := p.pending[0]
 	switch {
@@ -152,40 +159,19 @@ func (p *pipe) handleResponse(r *broker.Result, conn *connection) error {
 		return repair.CauseBaseOffset.Errorf("the broker put the batch committed at offset %d at offset %d", it.Base, r.BaseOffset)
 	}
 	conn.endCheckAt = time.Time{}
-	p.appended(conn, 1)
+	p.appended(conn)
 	return nil
 }
 
-// handleRefusal handles an error about the first pending batch, and always returns one.
-func (p *pipe) handleRefusal(ref *appendError, conn *connection) error {
-	permanent := p.failures.isPermanent(ref, &p.pending[0])
-	switch {
-	case permanent && p.replaceKeyless(ref, conn):
-		return fmt.Errorf("%w: the broker rejects records without a key in a compacted topic", errReconnect)
-	case permanent && p.pending[0].Copied:
-		return repair.CauseRefused.Errorf("%v at offset %d: this broker refuses a batch that the other brokers have", ref, p.pending[0].Base)
-	case permanent:
-		p.holdRefused(ref)
-	case ref.badSequence():
-		p.sequenceRefusals++
-		if p.sequenceRefusals >= maxSequenceRefusals {
-			return repair.CauseRefused.Errorf("%v at offset %d, %d times in a row", ref, p.pending[0].Base, p.sequenceRefusals)
-		}
-	}
-	return ref
-}
-
-// appended notes that the broker took the first n pending items.
-func (p *pipe) appended(conn *connection, n int) {
+// appended notes that the broker took the first pending item.
+func (p *pipe) appended(conn *connection) {
 	p.sequenceRefusals = 0
 	p.failures = failureStreak{}
 	conn.success = true
 	p.markers.pastStart = true
-	p.last = p.pending[n-1].WithoutBytes()
-	for i := range n {
-		p.written.count(&p.pending[i].Item)
-	}
-	p.drop(n, p.last.End())
+	p.last = p.pending[0].WithoutBytes()
+	p.written.count(&p.pending[0].Item)
+	p.drop(p.last.End())
 	failpoint.Hit(failpoint.AppendProcessed)
 }
 
@@ -216,15 +202,12 @@ func (p *pipe) drain(conn *connection) {
 	}
 }
 
-// drop removes the first n pending batches, which the broker has. The broker's log is verified up to end; 0: not yet.
-func (p *pipe) drop(n int, end int64) {
-	var freed backlog.Load
-	for i := range n {
-		freed.Add(p.pending[i].Load())
-	}
-	clear(p.pending[:n])
-	p.pending = p.pending[n:]
-	p.advance(end, freed)
+// drop removes the first pending batch, which the broker has. The broker's log is verified up to end; 0: not yet.
+func (p *pipe) drop(end int64) {
+	it := p.pending[0]
+	p.pending[0] = backlog.Item{}
+	p.pending = p.pending[1:]
+	p.advance(end, it.Load())
 }
 
 // advance notes that the broker has everything below end, and notifies the waiters. n is the load to release.

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/fsm/partlog"
 	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/sys/watch"
 )
@@ -50,12 +49,6 @@ func (a *Applier) AllowPromises(group uint32, allowed bool) {
 // add notes a batch that the feeder is about to queue. l.mu is held.
 func (f *following) add(it *backlog.Item, certain bool) {
 	now := time.Now()
-	switch it.Kind {
-	case partlog.Transactional:
-		f.markersAreCertain = certain
-	case partlog.Marker:
-		certain = f.markersAreCertain
-	}
 	if certain {
 		f.certain.Add(it, now)
 	}
@@ -67,7 +60,7 @@ func (f *following) promise() {
 	l := f.l
 	f.certain.Stored(l.progress.acked)
 	if l.f.promises.allowed.Load() && l.cursor.source == fromFeeder && l.isWhole(&l.laneState) {
-		l.progress.promised = max(l.progress.promised, f.certain.Reach(l.progress.acked, l.progress.fetches))
+		l.progress.promised = max(l.progress.promised, f.certain.Reach(l.progress.acked))
 	}
 }
 

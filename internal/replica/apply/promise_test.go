@@ -37,7 +37,7 @@ func (w *world) hang() {
 func (w *world) sendCertain(tp fsm.TP, size int) (acknowledged bool) {
 	w.fill++
 	b := makeBatch(2, size, w.fill)
-	b.SetCertainty(kafkawire.PlainCertain)
+	b.SetCertainMark(true)
 	r := w.commit(w.groups[tp], fsm.AppendCommand(tp, b))[0]
 	w.dealt(w.groups[tp])
 
@@ -214,7 +214,7 @@ func TestTailsStayWithinTheirShareAndExpire(t *testing.T) {
 
 func TestQuarantineKeepsAcknowledgedBatchesInTheRaftLog(t *testing.T) {
 	var othersHaveIt atomic.Bool
-	w := leaderWorld(t, func(c *Config) { c.Peers.AnotherDurable = func(uint32, uint64) bool { return othersHaveIt.Load() } })
+	w := leaderWorld(t, func(c *Config) { c.AnotherDurable = func(uint32, uint64) bool { return othersHaveIt.Load() } })
 	w.refuse(tpA, kerr.InvalidRecord, -1)
 	at := w.end(tpA)
 	w.sendCertain(tpA, 10)

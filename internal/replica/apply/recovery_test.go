@@ -300,8 +300,8 @@ func TestCopyWithoutPeers(t *testing.T) {
 func TestCheckpointMovesDuringACopy(t *testing.T) {
 	t.Parallel()
 	w := newTrustingWorld(t, 1, func(c *Config) {
-		c.Peers.Awaited = func(uint32) bool { return true } // even then
-		c.Peers.OthersDurable = func(uint32, uint64) bool { return true }
+		c.Awaited = func(uint32) bool { return true } // even then
+		c.OthersDurable = func(uint32, uint64) bool { return true }
 	})
 	w.open(1, 1, "a", 0, 1)
 	w.send(tpA, 6)

@@ -21,7 +21,7 @@ func TestRandomRecoveries(t *testing.T) {
 func randomRecoveries(t *testing.T, seed int64) {
 	rnd := rand.New(rand.NewSource(seed))
 	w := newTrustingWorld(t, 2, func(c *Config) {
-		c.Peers.OthersDurable = func(uint32, uint64) bool { return true }
+		c.OthersDurable = func(uint32, uint64) bool { return true }
 		if seed%2 == 1 {
 			c.LaneBytes, c.GroupBytes = 500, 1500
 		}

@@ -41,7 +41,7 @@ func TestUnwritableSpoolLetsEntriesBeGivenUp(t *testing.T) {
 	t.Parallel()
 	var durable, asked atomic.Uint64
 	c := newLongCopy(t, func(cfg *Config) {
-		cfg.Peers.OthersDurable = func(_ uint32, index uint64) bool {
+		cfg.OthersDurable = func(_ uint32, index uint64) bool {
 			return index <= durable.Load() && asked.Add(1) > 3
 		}
 	})

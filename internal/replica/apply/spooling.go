@@ -155,11 +155,11 @@ func (f *feeder) makeSpoolRoom() bool {
 	switch {
 	case held <= limit:
 		return true
-	case !f.mayRelyOnPeers() || !cfg.Peers.OthersDurable(f.id, 1):
+	case !f.mayRelyOnPeers() || !cfg.OthersDurable(f.id, 1):
 		// The leader rejects new batches for these partitions, but those already committed must still leave the Raft log.
 		_, logLimit := f.log.Bytes()
 		return held-limit <= logLimit
-	case !cfg.Peers.OthersDurable(f.id, f.cache.checkpointIndex.Load()):
+	case !cfg.OthersDurable(f.id, f.cache.checkpointIndex.Load()):
 		return false // the checkpoint stays where it is, so the other brokers pass it with their next flush
 	}
 

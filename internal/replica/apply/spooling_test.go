@@ -106,8 +106,8 @@ func TestFullSpoolIsGivenUpOnlyWithPermission(t *testing.T) {
 	var excused, durable atomic.Bool
 	c := newLongCopy(t, func(cfg *Config) {
 		cfg.SpoolLimit = func(int64) int64 { return 1 }
-		cfg.Peers.OthersDurable = func(uint32, uint64) bool { return durable.Load() }
-		cfg.Peers.Awaited = func(uint32) bool { return !excused.Load() }
+		cfg.OthersDurable = func(uint32, uint64) bool { return durable.Load() }
+		cfg.Awaited = func(uint32) bool { return !excused.Load() }
 	})
 
 	for _, only := range []*atomic.Bool{&durable, &excused} {

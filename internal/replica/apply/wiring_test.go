@@ -34,10 +34,10 @@ type wired struct {
 
 func wire(cfg Config) *wired {
 	never := func(uint32, uint64) bool { return false }
-	setDefault(&cfg.Peers.OthersDurable, never)
-	setDefault(&cfg.Peers.AnotherDurable, never)
-	setDefault(&cfg.Peers.LagsAsFollower, func(uint32) bool { return false })
-	setDefault(&cfg.Peers.Awaited, func(uint32) bool { return false })
+	setDefault(&cfg.OthersDurable, never)
+	setDefault(&cfg.AnotherDurable, never)
+	setDefault(&cfg.LagsAsFollower, func(uint32) bool { return false })
+	setDefault(&cfg.Awaited, func(uint32) bool { return false })
 	setDefault(&cfg.Away, func(fsm.TP) bool { return false })
 	setDefault(&cfg.SpoolLimit, func(int64) int64 { return math.MaxInt64 })
 

@@ -33,9 +33,8 @@ func (w *Work) count(it *partlog.Item) {
 
 // addBacklog notes a lane whose broker is missing the entry at index oldest.
 func (s *GroupStatus) addBacklog(l *lane, oldest uint64) {
-	state := l.view()
-	history := state.history
-	if !history.transactions || state.progress.fetches { // a follower takes any number of transactions at once, and catches up by itself
+	history := l.view().history
+	if !history.transactions {
 		return
 	}
 

@@ -24,12 +24,6 @@ var errNotLoaded = writeFailed("the broker did not load the segment files of a n
 // With sealed files, the call can be repeated after any error or crash, even if the topic exists by then, and may replace that
 // topic. If the files cannot be loaded, it still returns a topic, in which each partition is either empty or completely loaded.
 func (a *Area) CreateTopic(ctx context.Context, key Key, partitions int32, config map[string]string) (broker.TopicInfo, error) {
-	return a.CreateTopicOr(ctx, key, partitions, config, a.cfg.Broker.CreateTopic)
-}
-
-// CreateTopicOr is CreateTopic, and calls createEmpty if the topic has no sealed files.
-func (a *Area) CreateTopicOr(ctx context.Context, key Key, partitions int32, config map[string]string,
-	createEmpty func(context.Context, string, int32, map[string]string) (broker.TopicInfo, error)) (broker.TopicInfo, error) {
 	if a.cfg.Enabled {
 		if err := a.registerOrphansOnce(ctx); err != nil {
 			return broker.TopicInfo{}, err
@@ -47,7 +41,7 @@ func (a *Area) CreateTopicOr(ctx context.Context, key Key, partitions int32, con
 
 	t := a.topic(key)
 	if t == nil || !t.manifest.Get().Sealed {
-		return createEmpty(ctx, key.Name, partitions, config)
+		return a.cfg.Broker.CreateTopic(ctx, key.Name, partitions, config)
 	}
 
 	info, err := t.load(ctx, partitions, config)

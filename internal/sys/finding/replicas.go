@@ -30,7 +30,6 @@ const (
 	RecoveredTransaction Kind = "recovered-transaction"
 	ScrubOverdue         Kind = "scrub-overdue"
 	SlowCopies           Kind = "slow-copies"
-	BrokerNotFollowing   Kind = "broker-not-following"
 
 	TransactionsThrottled Kind = "transactions-throttled"
 )
@@ -123,7 +122,4 @@ var ofReplicas = []Description{
 	{SlowCopies, Warning, "A node copies replicas with Produce requests, which is slower than writing segment files.",
 		"let the node write segment files",
 		"docs/operating/segment-files.md"},
-	{BrokerNotFollowing, Warning, "A broker has failed to follow its node, and is written with Produce requests, which is slower.",
-		"look for the cause in the broker's own log, or set broker.follow to false",
-		"docs/reference/brokers.md#following-the-node"},
 }

@@ -296,7 +296,6 @@ var longer = map[string]time.Duration{
 	"TestEveryRepairLoadsSegments": 5, "TestKillsDuringALoad": 12, "TestPowerCutDuringALoad": 6,
 	"TestCleanersRaiseNoAlarm": 12, "TestHoleInACompactedLog": 3, "TestFullStopKeepsEverything": 4,
 	"TestFloatingThroughAnUpgrade": 4, "TestFloatingDoesNoHarm": 3, "TestRefillReadsEachLogOnce": 7, "TestAcknowledgementAtTheCommit": 3,
-	"TestKafkaAcceptsCompressedBatches": 4, "TestBrokersFollowTheirNodes": 3,
 }
 
 func (t *tree) e2eSteps() (steps []step) {

@@ -14,12 +14,11 @@ var ofClients = []string{
 	"fsm/partition.go", "fsm/statepartition.go", // the table of clients' producers
 	"proxy/server/produce_refused.go",                                                                                // tells that table of refused batches
 	"internal/broker/examine/examine.go", "internal/broker/examine/transactions.go", "internal/broker/lastvalues.go", // write to a scratch topic
-	"internal/broker/leaderendpoint/proof.go", // so does the test of a follower
-	"internal/groups/offsetslog/encode.go",    // its batches are in no log, and have no producer
-	"internal/replica/saved/produce.go",       // produces as a client does
-	"internal/groups/deadletter/letter.go",    // so do dead letters
-	"internal/segment/producers.go",           // Kafka's own state of any producer
-	"internal/segment/staging/selftest.go",    // loads a scratch topic
+	"internal/groups/offsetslog/encode.go", // its batches are in no log, and have no producer
+	"internal/replica/saved/produce.go",    // produces as a client does
+	"internal/groups/deadletter/letter.go", // so do dead letters
+	"internal/segment/producers.go",        // Kafka's own state of any producer
+	"internal/segment/staging/selftest.go", // loads a scratch topic
 }
 
 // TestOnlyPartlogKnowsTheLog holds the hash, the applier's producer id and the arithmetic of its

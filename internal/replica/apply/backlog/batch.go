@@ -72,9 +72,7 @@ func (it *Item) WithoutBytes() *Item {
 }
 
 // IsCertain reports whether the item may be acknowledged before a broker has it.
-func (it *Item) IsCertain() bool {
-	return (it.Kind == partlog.Records || it.Kind == partlog.Transactional) && it.Batch.IsCertain()
-}
+func (it *Item) IsCertain() bool { return it.Kind == partlog.Records && it.Batch.IsCertain() }
 
 // IsFenced reports whether the broker will still know this batch's producer at the next append, and will therefore reject a batch
 // that is out of sequence. A producer with an open transaction never expires. Any other producer does not expire soon if the batch

@@ -6,7 +6,6 @@ import "time"
 // which slows them down and lets the leader merge their batches.
 const (
 	maxPromisedBatches = 8
-	maxFetchedBatches  = 256 // in place of maxPromisedBatches for a broker that follows its node
 	maxPromisedBytes   = 1 << 20
 	// maxPromisedAge limits how long a promised batch is expected to wait for the broker, and how long the oldest one has waited. It
 	// is five times as long as a batch lingers.
@@ -53,9 +52,8 @@ func (p *Promises) Stored(end int64) {
 }
 
 // Reach returns the end of the certain batches that directly follow the broker's log, as far as the limits allow, or 0 if there is
-// none. It stops at any other batch, because a truncation there would remove all that follow. fetched says that the broker takes any
-// number of batches at once.
-func (p *Promises) Reach(stored int64, fetched bool) (end int64) {
+// none. It stops at any other batch, because a truncation there would remove all that follow.
+func (p *Promises) Reach(stored int64) (end int64) {
 	if len(p.open) == 0 || time.Since(p.open[0].committed) > maxPromisedAge {
 		return 0
 	}
@@ -64,9 +62,6 @@ func (p *Promises) Reach(stored int64, fetched bool) (end int64) {
 	at := stored
 	bytes := 0
 	most := min(maxPromisedBatches, int(maxPromisedAge/max(p.perBatch, time.Millisecond)))
-	if fetched {
-		most = maxFetchedBatches
-	}
 	for _, b := range p.open[:min(len(p.open), most)] {
 		bytes += b.size
 		if b.base != at || bytes > maxPromisedBytes {

@@ -22,7 +22,7 @@ func TestSlowBrokerIsPromisedFewerBatches(t *testing.T) {
 			for offset := range int64(20) {
 				add(1 + offset)
 			}
-			if got := max(p.Reach(1, false)-1, 0); got != want {
+			if got := max(p.Reach(1)-1, 0); got != want {
 				t.Errorf("with %s for a batch, %d are promised", perBatch, got)
 			}
 		})

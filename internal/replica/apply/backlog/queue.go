@@ -16,12 +16,6 @@ import (
 // counts once for each of its batches.
 type Load struct{ Bytes, Batches, Pinned int64 }
 
-func (l *Load) Add(n Load) {
-	l.Bytes += n.Bytes
-	l.Batches += n.Batches
-	l.Pinned += n.Pinned
-}
-
 // GroupLoad is the load of all lanes of a group. Tails is the memory of their tails. Any goroutine may use it.
 type GroupLoad struct{ Bytes, Batches, Pinned, Tails atomic.Int64 }
 
@@ -51,7 +45,9 @@ type Queue struct {
 func (q *Queue) Push(it Item) {
 	q.Waiting = append(q.Waiting, it)
 	n := it.Load()
-	q.Load.Add(n)
+	q.Load.Bytes += n.Bytes
+	q.Load.Batches += n.Batches
+	q.Load.Pinned += n.Pinned
 	q.Group.add(n)
 }
 

@@ -63,16 +63,3 @@ func (k *Keeper) revoke(ctx context.Context, id uint64) error {
 		return fmt.Errorf("wait for appends in flight: %w", context.Cause(ctx))
 	}
 }
-
-// Context returns a context that also ends when the permit is revoked.
-func (p *Permit) Context(parent context.Context) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancel(parent)
-	go func() {
-		select {
-		case <-p.Revoked:
-			cancel()
-		case <-ctx.Done():
-		}
-	}()
-	return ctx, cancel
-}

@@ -97,7 +97,7 @@ func (k *Keeper) createOnBroker(ctx context.Context, want *fsm.Open, config map[
 	if k.segments == nil {
 		return k.broker.CreateTopic(ctx, want.Name, want.Total, config)
 	}
-	return k.segments.CreateTopicOr(ctx, StagingKey(want.Topic, want.Name), want.Total, config, k.broker.CreateTopic)
+	return k.segments.CreateTopic(ctx, StagingKey(want.Topic, want.Name), want.Total, config)
 }
 
 func (k *Keeper) wasLoaded(id uint64, info broker.TopicInfo) bool {
