@@ -65,9 +65,11 @@ RACE_TEST = $(call GO_TEST,CGO_ENABLED=1 GORACE="atexit_sleep_ms=0 $$GORACE") -r
 # These start no goroutine (treetest checks it), so the race detector would only make them ten times slower.
 SEQUENTIAL := ./fsm/... ./kafkawire ./configs ./deploy ./e2e/check ./e2e/bench/report ./e2e/soak/growth ./internal/sys/boltfile ./internal/sys/failpoint ./internal/testkit/mutant/overlay ./internal/testkit/treetest
 CONCURRENT  = $(filter-out $(shell $(GO) list $(SEQUENTIAL)),$(shell $(GO) list ./...))
-# Their clusters run for many simulated minutes, at five times the cost under the race detector. test-race leaves
-# them to test-full, and runs their goroutines only in the whole nodes of ./internal/testkit/slips.
-SIMULATED  := ./internal/adopt ./internal/cluster/controller ./internal/cluster/divergence ./internal/cluster/monitor ./internal/cluster/clientview ./internal/testkit/nextsteps
+# test-race takes the packages that a record or a request passes, and the whole nodes of ./internal/testkit/slips, which run the
+# goroutines of most others. Compiling and running all packages again would take a quarter of an hour, so that is left to test-full.
+RACED      := ./cmd/lockstep ./internal/replica/apply/... ./internal/testkit/slips ./proxy/server ./proxy/fetchsession ./proxy/memory \
+  ./proxy/upstream ./transport ./internal/raft/filter/... ./internal/raft/proposer ./internal/raft/walstore ./internal/groups/coordinator \
+  ./internal/broker ./internal/sys/watch
 # They start first, so that none is left to run alone at the end.
 SLOWEST    := ./cmd/lockstep ./internal/replica/apply ./internal/testkit/slips ./internal/raft/raftnode ./proxy/server
 
@@ -105,9 +107,9 @@ test: ## every package, and a cluster of three processes that survives a kill; S
 	@echo 'go test -short=$(SHORT) ./...'
 	@$(call GO_TEST) -short=$(SHORT) -parallel $(TEST_PARALLEL) $(SLOWEST) ./...
 
-test-race: race-detector ## the tests of make test under the race detector, except long simulations; needs a C compiler
-	@echo 'go test -short -race, in most packages with goroutines'
-	@$(RACE_TEST) -short $(SLOWEST) $(filter-out $(shell $(GO) list $(SIMULATED)),$(CONCURRENT))
+test-race: race-detector ## the short tests of the central packages under the race detector; needs a C compiler
+	@echo 'go test -short -race, in the central packages'
+	@$(RACE_TEST) -short $(RACED)
 
 test-full: race-detector ## all tests, under the race detector where there are goroutines; needs a C compiler
 	@echo 'go test -race, in the packages with goroutines'

@@ -56,6 +56,18 @@ func runNode(t *testing.T, cfg configs.Config) (n *node.Node, stop func()) {
 	return n, stop
 }
 
+// awaitFounding returns when a lone node has founded its cluster, which takes seconds. Until then it closes the connection of any
+// admin request, whoever sends it.
+func awaitFounding(t *testing.T, n *node.Node) {
+	t.Helper()
+	for range watch.Polls(t.Context(), 10*time.Millisecond) {
+		if st := n.Status(); len(st.Groups) > 0 && st.Groups[0].Leader > 0 && st.Nodes[0].Broker.State == "up" {
+			return
+		}
+	}
+	t.Fatal("the node has not founded its cluster")
+}
+
 // askOnce sends a node one request, in its version, as a client without a login.
 func askOnce(ctx context.Context, addr string, req kmsg.Request) (kmsg.Response, error) {
 	nc, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
@@ -111,6 +123,7 @@ func TestClientsNeverActByTheNodesCertificate(t *testing.T) {
 		"SASL_SSL, and the broker has none": {"SASL_SSL", tls.VerifyClientCertIfGiven, false},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			ownAddr, _ := tlsBroker(t, ca, tls.RequireAndVerifyClientCert)
 			clientAddr, certified := tlsBroker(t, ca, c.auth)
 			sets := []string{"broker.bootstrap_server=" + ownAddr, "broker.security_protocol=SSL",
@@ -120,11 +133,7 @@ func TestClientsNeverActByTheNodesCertificate(t *testing.T) {
 			}
 			cfg := loneConfig(t, sets...)
 			n, _ := runNode(t, cfg)
-			for st := n.Status(); len(st.Nodes) == 0 || st.Nodes[0].Broker.State != "up"; st = n.Status() {
-				if !watch.Pause(t.Context(), 10*time.Millisecond) {
-					t.Fatal("the broker is not up")
-				}
-			}
+			awaitFounding(t, n)
 			_, err := askOnce(t.Context(), cfg.Listeners[0].Address(), kmsg.NewPtrDescribeClusterRequest())
 			if served := err == nil; served != c.served || certified.Load() > 0 {
 				t.Errorf("served: %t, want %t (%v); the broker was shown %d certificates", served, c.served, err, certified.Load())
