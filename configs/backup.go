@@ -3,8 +3,10 @@ package configs
 import (
 	"errors"
 	"net/url"
+	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 )
@@ -16,7 +18,16 @@ type Backup struct {
 	Interval       time.Duration `yaml:"interval"`
 	Keep           time.Duration `yaml:"keep"`
 	BytesPerSecond Size          `yaml:"bytes_per_second"`
+	Exclude        []string      `yaml:"exclude"`
 	S3             S3            `yaml:"s3"`
+}
+
+// Excludes reports whether a topic is left out of the backup.
+func (b Backup) Excludes(topic string) bool {
+	return slices.ContainsFunc(b.Exclude, func(pattern string) bool {
+		matches, _ := path.Match(pattern, topic) // the pattern was validated
+		return matches
+	})
 }
 
 // S3 says how a bucket is reached.
@@ -77,7 +88,6 @@ func (c Config) ValidateBackup() error {
 }
 
 func (c Config) validateBackup(p *problems) {
-	between(p, "disk.reserve", c.Disk.Reserve, 0, 1024*maxLogBytes)
 	b := c.Backup
 	switch {
 	case b.To == "":
@@ -100,7 +110,14 @@ func (c Config) validateBackup(p *problems) {
 	zeroOrBetween(p, "backup.interval", b.Interval, 100*time.Millisecond, 24*time.Hour)
 	between(p, "backup.keep", b.Keep, max(time.Second, b.Interval), 100*365*24*time.Hour)
 	zeroOrBetween(p, "backup.bytes_per_second", b.BytesPerSecond, 64*KiB, maxLogBytes)
+	for _, pattern := range b.Exclude {
+		if !excludePattern.MatchString(pattern) {
+			p.add("backup.exclude", pattern, "neither a topic's name nor a pattern", "write a name, in which * stands for any characters and ? for one")
+		}
+	}
 }
+
+var excludePattern = regexp.MustCompile(`^[A-Za-z0-9._*?-]{1,249}$`)
 
 func (c Config) inDataDir(path string) bool {
 	rest, err := filepath.Rel(c.DataDir, path)

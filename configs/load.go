@@ -56,6 +56,10 @@ func LoadEffective(path string, sets []string, environ []string) (Effective, err
 	}
 
 	err = errors.Join(c.Validate(), checkTilde(c.DataDir))
+	var others problems
+	if c.validateNode(&others); err != nil && others.errs == nil && checkTilde(c.DataDir) == nil {
+		return e, backupError{err}
+	}
 	if err != nil && path == "" {
 		err = fmt.Errorf("no file is given: name it with --config (configs/ has samples)\n%w", err)
 	}
@@ -326,4 +330,15 @@ func (c *Config) applySets(sets []string, from origins) error {
 		from[path] = Origin{Source: FromFlag}
 	}
 	return errors.Join(errs...)
+}
+
+// backupError is a failed validation in which only settings of the backup are wrong.
+type backupError struct{ error }
+
+func (e backupError) Unwrap() error { return e.error }
+
+// IsOnlyBackup reports whether loading has failed only for the values of the backup's settings. A node can run with the others.
+func IsOnlyBackup(err error) bool {
+	_, is := errors.AsType[backupError](err)
+	return is
 }

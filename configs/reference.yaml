@@ -556,6 +556,11 @@ backup:
   # faster, to keep up with the uploads.
   bytes_per_second: 32MiB
 
+  # Topics that the backup leaves out, the same on every node. In a name, * stands for
+  # any characters and ? for one, as in ["logs-*", metrics]. A restore brings back
+  # neither such a topic nor its part of a transaction.
+  exclude: []
+
   s3:
     # The URL of an S3-compatible store other than Amazon S3, such as
     # https://s3.example.

@@ -12,7 +12,7 @@ import (
 var publicText = strings.Fields(`node.rack cluster.id data_dir listeners advertised_listeners listener_security_protocol_map
 	allowed_clients broker.bootstrap_server broker.client_server broker.listeners broker.client_certificates.server
 	broker.sasl.username broker.log_dirs broker.given_up raft.listen raft.advertise raft.peers raft.founders
-	backup.to backup.s3.endpoint backup.s3.region admin.listen bootstrap_name floating.addresses floating.socket`)
+	backup.to backup.exclude backup.s3.endpoint backup.s3.region admin.listen bootstrap_name floating.addresses floating.socket`)
 
 func TestNoSettingHoldsASecret(t *testing.T) {
 	for path, l := range knownKeys().byPath {

@@ -43,6 +43,12 @@ var (
 // step. Validate opens no files and resolves no names. Call Resolve before it.
 func (c Config) Validate() error {
 	p := &problems{}
+	c.validateNode(p)
+	c.validateBackup(p)
+	return c.Redact(errors.Join(p.errs...))
+}
+
+func (c Config) validateNode(p *problems) {
 	c.validateIdentity(p)
 	c.validateRole(p)
 	c.validatePeers(p)
@@ -52,11 +58,10 @@ func (c Config) Validate() error {
 	sizesOK := c.validateRaftSizes(p)
 	sizesOK = c.validateLimits(p) && sizesOK
 	c.validateRest(p)
-	c.validateBackup(p)
+	between(p, "disk.reserve", c.Disk.Reserve, 0, 1024*maxLogBytes)
 	if sizesOK {
 		c.validateMemory(p)
 	}
-	return c.Redact(errors.Join(p.errs...))
 }
 
 // problems collects the errors of Validate.

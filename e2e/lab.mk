@@ -163,7 +163,7 @@ exchange: ## the way off ZooKeeper by the manual's commands; needs root: make ex
 
 reboots: ## migrate and leave under a real systemd, with kills and reboots; needs root: make reboots ONLY=round-trip
 	$(GO) mod download # the test builds clients in a network namespace, which reaches no module proxy
-	LOCKSTEP_TEST_MUTANT='$(MUTANT)' $(AS_BUILT) $(GO) test -tags e2e -vet=off -count=1 -v -timeout 2h -run '^TestReboots$$/($(ONLY))' ./e2e/reboots
+	MACHINE_DEB='$(abspath $(DEB))' LOCKSTEP_TEST_MUTANT='$(MUTANT)' $(AS_BUILT) $(GO) test -tags e2e -vet=off -count=1 -v -timeout 2h -run '^TestReboots$$/($(ONLY))' ./e2e/reboots
 
 machine: ## a machine with systemd and a running Kafka, to try the manual on; needs root: make machine DEB=dist/FILE.deb
 	MACHINE_DEB='$(abspath $(DEB))' MACHINE_RUN="$$RUN" $(AS_BUILT) $(GO) test -tags e2e -vet=off -count=1 -v -timeout 12h -run '^TestMachineByHand$$' ./e2e/reboots
@@ -236,7 +236,7 @@ bench-commits: ## what the offsets on the brokers cost, beside 1.4.0: make bench
 bench-backlog: ## share consumers that ask the nodes in turn, beside one broker: make bench-backlog ROUNDS=1
 	BENCH_ROUNDS='$(ROUNDS)' $(GO) test -tags e2e -count=1 -v -timeout 20m -run '^TestBenchBacklog$$' ./e2e/compat
 
-bench-backup: ## what the backup costs, beside its goals: make bench-backup ONLY='age|throughput|hung|memory|restore|idle|far|gap' OLD=COMMIT
+bench-backup: ## what the backup costs, beside its goals: make bench-backup ONLY='age|throughput|hung|memory|restore|export|idle|far|gap' OLD=COMMIT
 	BENCH_OLD='$(OLD)' BENCH_MIB='$(MIB)' BENCH_ROUNDS='$(ROUNDS)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestBenchBackup$$/($(ONLY))' ./e2e/bench
 	$(if $(ONLY),,$(GO) test -run '^$$' -bench TopicOutOfAWeek -benchtime 1x ./internal/backup)
 

@@ -140,6 +140,9 @@ type AdoptTopic struct {
 
 	// Replaces is set if a topic is adopted again. Config, KnownAs and the like then come from that topic. From ReadoptLevel on.
 	Replaces *Replaced `json:"replaces,omitempty"`
+
+	// WasInUse says that a restore has deleted a topic of this name under its clients. From PauseLevel on.
+	WasInUse bool `json:"was_in_use,omitempty"`
 }
 
 // AdoptedOffset is an offset that a consumer group had committed.
@@ -249,6 +252,7 @@ func (c *Catalog) adoptTopic(a *AdoptTopic, clockMs int64) Result {
 	t := &CatalogTopic{ID: a.Topic, Name: a.Name, State: TopicOpening, Config: a.Config, Revision: 1, Configured: 1, Adopted: a.Adopted, KnownAs: a.KnownAs, Factor: a.Factor}
 	t.EpochOffset = c.adoptedEpochOffset(a)
 	t.RestoredFrom = a.RestoredFrom
+	t.Recreated = a.WasInUse // running producers continue their transactions
 	t.Groups = c.spread(nil, t.ID, int32(len(a.Adopted.Partitions)), a.Groups)
 	if a.Replaces != nil {
 		c.replaceTopic(t, a)

@@ -64,6 +64,10 @@ type CatalogTopic struct {
 	RestoredFrom string `json:"restored_from,omitempty"` // the name of the backup's restore point; from FinalEndsLevel on
 
 	Replaces *Replaced `json:"replaces,omitempty"` // set until a topic that was adopted again is open; from ReadoptLevel on
+
+	// From PauseLevel on.
+	Pause          *Pause          `json:"pause,omitempty"`
+	RestoreSources []RestoreSource `json:"restore_sources,omitempty"` // set if a restore has deleted the topic; see ForRestore
 }
 
 // CatalogNode is a node in the catalog.
@@ -187,6 +191,8 @@ type DeleteTopic struct {
 	Topic uint64 `json:"topic"`
 	// Term is the highest term of the cluster's Raft groups, which the catalog cannot know. From RisingEpochsLevel on.
 	Term uint64 `json:"term,omitempty"`
+	// ForRestore is set by a restore that will write the topic again. From PauseLevel on.
+	ForRestore *ForRestore `json:"for_restore,omitempty"`
 }
 
 // TopicClosed records that every group has closed a topic.
@@ -263,6 +269,8 @@ func (c *Catalog) apply(index uint64, clockMs int64, args any) Result {
 		r, changed = c.loseOffsets(Loss(*a))
 	case *AlterTopicConfig:
 		r, changed = c.alterTopicConfig(a)
+	case *PauseTopic:
+		r = c.pauseTopic(a)
 	case *TopicConfigured:
 		r, changed = c.topicConfigured(a)
 	case *ReplaceDefaults:
@@ -355,7 +363,15 @@ func (c *Catalog) deleteTopic(a *DeleteTopic, clockMs int64) (Result, bool) {
 	if t.State == TopicDeleting {
 		return Result{}, false
 	}
-	c.edit(t, func(t *CatalogTopic) { t.State = TopicDeleting })
+	if a.ForRestore != nil && !a.ForRestore.holds(t) {
+		return rejected(CodeStaleRevision, "the topic has changed since its producers were paused"), false
+	}
+	c.edit(t, func(t *CatalogTopic) {
+		t.State = TopicDeleting
+		if a.ForRestore != nil {
+			t.RestoreSources = a.ForRestore.Sources
+		}
+	})
 	c.rememberDeleted(t, a.Term)
 	c.Consumers.DeleteTopic(c.consumersEnv(clockMs), t.ID, len(t.Groups))
 	return Result{}, true
@@ -372,6 +388,9 @@ func (c *Catalog) topicClosed(a *TopicClosed) (Result, bool) {
 	c.rememberEnds(t, a.Ends)
 	c.RemoveTopic(t.ID)
 	c.noteDeletedName(t.Name)
+	if t.RestoreSources != nil {
+		c.awaitRestore(t.Name)
+	}
 	c.dropRebuild(t.ID)
 	c.forgetLost(t.ID)
 	return Result{}, true

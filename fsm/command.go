@@ -185,12 +185,14 @@ type Open struct {
 	Recreated bool `json:"recreated,omitempty"`
 	// HasGap says that one of the topic's partitions has the fillers of a gap, or will get them. Only the state has it.
 	HasGap bool `json:"has_gap,omitempty"`
+	// Pause is CatalogTopic.Pause.
+	Pause *Pause `json:"pause,omitempty"`
 }
 
 // Open returns the command that creates some of the topic's partitions. catalogIndex is the catalog version that the proposer read.
 func (t *CatalogTopic) Open(catalogIndex uint64, partitions []int32) Open {
 	return Open{CatalogIndex: catalogIndex, Topic: t.ID, Name: t.Name, Total: int32(len(t.Groups)),
-		Partitions: partitions, Config: t.Config, Revision: t.Revision, Adopted: t.Adopted, Recreated: t.Recreated}
+		Partitions: partitions, Config: t.Config, Revision: t.Revision, Adopted: t.Adopted, Recreated: t.Recreated, Pause: t.Pause}
 }
 
 // OpenKind returns the kind of the commands that Open returns.

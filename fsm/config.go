@@ -18,6 +18,7 @@ type Config struct {
 	Name         string            `json:"name"`
 	Revision     uint64            `json:"revision"`
 	Config       map[string]string `json:"config,omitempty"`
+	Pause        *Pause            `json:"pause,omitempty"`
 }
 
 // AlterTopicConfig replaces all settings of a topic.
@@ -46,6 +47,7 @@ func (g *Group) config(a *Config) Result {
 	}
 	o := *old
 	o.Config = a.Config
+	o.Pause = a.Pause
 	o.Revision = a.Revision
 	g.Topics[a.Topic] = &o
 	return Result{Open: &o}

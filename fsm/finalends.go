@@ -25,6 +25,8 @@ type FinalEnds struct {
 	Topic uint64  `json:"topic"`
 	Name  string  `json:"name"`
 	Ends  []int64 `json:"ends"` // by partition; may be UnknownEnd
+	// RestoreSources is CatalogTopic.RestoreSources.
+	RestoreSources []RestoreSource `json:"restore_sources,omitempty"`
 }
 
 // FinalEnds returns the deleted topics whose log end offsets the catalog remembers, the oldest first.
@@ -47,7 +49,7 @@ func (c *Catalog) rememberEnds(t *CatalogTopic, ends []int64) {
 	if !validEnds(ends) {
 		return
 	}
-	c.names.finalEnds = append(c.names.finalEnds, FinalEnds{Topic: t.ID, Name: t.Name, Ends: ends})
+	c.names.finalEnds = append(c.names.finalEnds, FinalEnds{Topic: t.ID, Name: t.Name, Ends: ends, RestoreSources: t.RestoreSources})
 	for exceedsFinalLimits(c.names.finalEnds) {
 		c.names.finalEnds = slices.Delete(c.names.finalEnds, 0, 1)
 	}

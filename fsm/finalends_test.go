@@ -50,7 +50,7 @@ func TestFinalEndsSurviveARecreatedTopicAndASnapshot(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := []FinalEnds{{1, "orders", []int64{200, UnknownEnd}}, {2, "orders", []int64{5}}}
+	want := []FinalEnds{{1, "orders", []int64{200, UnknownEnd}, nil}, {2, "orders", []int64{5}, nil}}
 	if got := decoded.Catalog.FinalEnds(); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}

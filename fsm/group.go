@@ -55,7 +55,7 @@ type Result struct {
 	Topic           uint64 // KindCreateTopic, KindReserveTopic, KindAdoptTopic: the new topic's id
 	FirstProducerID int64  // KindAllocateProducers: the block's first id
 
-	Revision uint64 // KindCreateACLs, KindDeleteACLs, KindAlterQuotas, KindAlterUsers: Access.Revision afterwards
+	Revision uint64 // KindCreateACLs, KindDeleteACLs, KindAlterQuotas, KindAlterUsers: Access.Revision afterwards; KindPauseTopic: the topic's
 
 	Codes []int16 // KindCommitOffsets: Kafka's error code for each partition of each commit; nil if all are 0
 }
@@ -289,7 +289,7 @@ func (g *Group) append(a appendArgs, log gains) Result {
 	if !ok {
 		return g.notOpen(a.tp)
 	}
-	r := p.admit(a.batch, g.ClockMs)
+	r := p.admit(a.batch, g.isPaused(a.tp.Topic, 0), g.ClockMs)
 	if r.Verdict == Appended {
 		log.appendGap(p)
 		log.append(p, p.End().Place(p.TP.Topic, a.batch))

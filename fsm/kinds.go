@@ -74,6 +74,7 @@ const (
 	KindNoteBackup         Kind = 110
 	KindLoseOffsets        Kind = 89
 	KindReassignTopic      Kind = 39
+	KindPauseTopic         Kind = 111
 
 	// Consumer groups.
 	KindCommitOffsets     Kind = 40
@@ -188,6 +189,7 @@ var decoders = map[Kind]func(body []byte) (any, error){
 	KindReplaceDefaults:    decodeJSON[ReplaceDefaults],
 	KindNoteBackup:         decodeJSON[BackupNotes],
 	KindReassignTopic:      decodeJSON[ReassignTopic],
+	KindPauseTopic:         decodeJSON[PauseTopic],
 
 	KindCommitOffsets:     decodeBinary(consumers.ReadCommitOffsets),
 	KindDeleteGroup:       decodeJSON[consumers.DeleteGroup],

@@ -248,6 +248,7 @@ func (s survivor) newestState(id uint64) *CatalogTopic {
 		}
 		if t.Name == "" || o.Revision > t.Revision {
 			t.Config = o.Config
+			t.Pause = o.Pause
 			t.Revision = o.Revision
 		}
 		t.Name = o.Name

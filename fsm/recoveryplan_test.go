@@ -68,7 +68,9 @@ func (h *history) reconcile(t *CatalogTopic) {
 		})
 		h.submit(CatalogGroup, Control(KindTopicOpened, TopicOpened{t.ID, total}))
 	case t.Configured < t.Revision:
-		inGroups(func([]int32) Command { return Control(KindConfig, Config{index, t.ID, t.Name, t.Revision, t.Config}) })
+		inGroups(func([]int32) Command {
+			return Control(KindConfig, Config{index, t.ID, t.Name, t.Revision, t.Config, t.Pause})
+		})
 		h.submit(CatalogGroup, Control(KindTopicConfigured, TopicConfigured{t.ID, t.Revision}))
 	}
 }

@@ -125,7 +125,7 @@ func (t *CatalogTopic) isPending() bool {
 	isOpen := t.State == TopicLive && int(t.Opened) >= len(t.Groups)
 	isConfigured := t.Configured >= t.Revision
 	isRepaired := t.Replaces == nil && len(t.Losses) == 0
-	return !isOpen || !isConfigured || !isRepaired
+	return !isOpen || !isConfigured || !isRepaired || t.Pause != nil
 }
 
 // ChangedTopics returns the ids of the topics that were created, replaced or removed since a cursor, each once, and advances the
@@ -140,7 +140,7 @@ func (c *Catalog) TopicsChanged(seen changes.Cursor) bool {
 }
 
 // PendingTopics yields the topics that have unfinished work, in no order. Such a topic is being opened, configured or deleted, is
-// taking the place of another, or has an accepted loss.
+// taking the place of another, is paused, or has an accepted loss.
 func (c *Catalog) PendingTopics() iter.Seq[*CatalogTopic] { return maps.Values(c.names.index.pending) }
 
 // PartitionCount returns the number of partitions of all topics, including those that are being opened or deleted.

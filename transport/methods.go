@@ -53,4 +53,5 @@ const (
 	MethodState   uint8 = 111 // a part of a Raft group's encoded state, for a node whose own has diverged
 
 	MethodConfirmTopics uint8 = 112 // whether a node's catalog has the same changes of topics as the leader's
+	MethodRemoveMembers uint8 = 113 // removes all members of some consumer groups, at their coordinator
 )

@@ -46,11 +46,7 @@ since the last point, the command reports that point.`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return f.withNode(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
-				bar := progress.Start(cmd.ErrOrStderr(), "backup")
-				stop := explainWait(ctx, client, addr, "waiting for a complete point", bar.Set)
-				taken, err := client.BackupNow(ctx, addr, full)
-				stop()
-				bar.Done()
+				taken, err := takePoint(ctx, cmd, client, addr, full)
 				if err != nil {
 					return err
 				}
@@ -62,6 +58,13 @@ since the last point, the command reports that point.`,
 	cmd.Flags().BoolVar(&full, "full", false, "upload everything again as a new generation; use it if backup verify finds damage, or "+
 		"if the store was emptied")
 	return cmd
+}
+
+func takePoint(ctx context.Context, cmd *cobra.Command, client *admin.Client, addr string, full bool) (*backup.NowResult, error) {
+	bar := progress.Start(cmd.ErrOrStderr(), "backup")
+	defer bar.Done()
+	defer explainWait(ctx, client, addr, "waiting for a complete point", bar.Set)()
+	return client.BackupNow(ctx, addr, full)
 }
 
 func printTaken(w io.Writer, t *backup.NowResult) (err error) {

@@ -11,18 +11,20 @@ import (
 // backupCommand without a subcommand runs backup prepare, for compatibility.
 func backupCommand() *cobra.Command {
 	cmd := prepareCommand()
-	cmd.Use, cmd.Short = "backup", "Take, list and verify restore points of the continuous backup"
-	cmd.Long = `Take, list and verify restore points of the continuous backup, which the setting backup.to turns
-on. To restore topics from the backup, use lockstep restore.`
+	cmd.Use, cmd.Short = "backup", "Turn the continuous backup on, check it, and read it"
+	cmd.Long = `Turn the continuous backup on, check it, and read it. To restore topics from the backup into a
+cluster, use lockstep restore.`
 	prepare := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		// The notice goes to standard error, because scripts read the output.
 		defer fmt.Fprintln(cmd.ErrOrStderr(), "nothing was stored: this command only prepares the brokers for a copy of their files, as lockstep backup prepare does; lockstep backup now takes a point of the continuous backup")
 		return prepare(cmd, args)
 	}
-	cmd.Example = `  lockstep backup now
+	cmd.Example = `  sudo lockstep backup enable /var/backups/kafka
+  lockstep backup now
   lockstep backup list --topic orders`
-	cmd.AddCommand(backupNowCommand(), backupListCommand(), backupVerifyCommand(), prepareCommand())
+	cmd.AddCommand(backupEnableCommand(), backupCheckCommand(), backupNowCommand(), backupListCommand(), backupVerifyCommand(),
+		backupExportCommand(), prepareCommand())
 	return cmd
 }
 

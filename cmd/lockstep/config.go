@@ -2,6 +2,8 @@ package main
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -13,6 +15,7 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/node"
+	"lockstep/internal/ops/nodeunit"
 )
 
 // configReport is the result of lockstep config, and its JSON. The checks run in three steps, each only if the one before passed:
@@ -38,8 +41,9 @@ func configCommand() *cobra.Command {
 environment. Each setting is shown with its value and its source. Secrets are not shown.
 
 The command checks the values, the key and certificate files, and that data_dir belongs to this
-node. The exit code is 1 if something is wrong. The command needs no broker, contacts no node and
-writes nothing. To check the broker, the machine and the network too, use lockstep doctor.`,
+node. With sudo, it also checks that the node's systemd unit may use those files and the backup's
+directory. The exit code is 1 if something is wrong. The command needs no broker, contacts no node
+and writes nothing. To check the broker, the machine and the network too, use lockstep doctor.`,
 		Example: `  sudo lockstep config --changed
   lockstep config --config new.yaml --set node.id=2 -o json`,
 		Args: cobra.NoArgs,
@@ -64,6 +68,9 @@ func checkConfig(cmd *cobra.Command, sets []string, onlyChanged bool) (configRep
 	report := configReport{File: effective.File, Settings: []configs.Setting{}}
 	if err == nil {
 		report.Warnings, err = node.Check(effective.Config)
+		for _, denial := range nodeunit.CheckRights(context.Background(), effective) {
+			err = errors.Join(err, errors.New(denial))
+		}
 	}
 
 	report.Valid = err == nil

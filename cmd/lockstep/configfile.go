@@ -69,6 +69,19 @@ func loadEffective(cmd *cobra.Command, sets []string) (configs.Effective, error)
 	return effective, nil
 }
 
+// loadToServe is loadEffective for a node, which serves although the settings of its backup are invalid, and reports them.
+func loadToServe(cmd *cobra.Command, sets []string) (configs.Effective, error) {
+	given, err := configs.LoadEffective(textFlag(cmd, "config"), sets, os.Environ())
+	if configs.IsOnlyBackup(err) {
+		return given, nil
+	}
+	effective, err := loadEffective(cmd, sets)
+	if configs.IsOnlyBackup(err) {
+		return effective, nil
+	}
+	return effective, err
+}
+
 // loadToCheck is loadEffective for config and doctor. Where nothing is configured, as beside the demo, it says which file
 // to name, and not that each required setting is missing.
 func loadToCheck(cmd *cobra.Command, sets []string) (configs.Effective, error) {

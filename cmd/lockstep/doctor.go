@@ -72,8 +72,12 @@ func doctorCommand() *cobra.Command {
 			if found := doctor.CheckFileAccess(ctx, cfg); found != nil {
 				return failed(showFindings(cmd.OutOrStdout(), output, cfg, found))
 			}
+			denied := doctor.ExamineUnitRights(ctx, effective)
+			show := func(found []doctor.Finding) error {
+				return showFindings(cmd.OutOrStdout(), output, cfg, append(denied, found...))
+			}
 			if cfg.Node.Witness {
-				return failed(showFindings(cmd.OutOrStdout(), output, cfg, doctor.ExamineWitness(ctx, cfg)))
+				return failed(show(doctor.ExamineWitness(ctx, cfg)))
 			}
 			if _, err := exec.LookPath("docker"); err == nil && running.Addr == "" { // absent inside the node's container
 				if running.Addr, running.TLSServerName, err = setup.FindContainer(ctx, container.Docker, cfg, effective.File, running.CommandConfig); err != nil {
@@ -89,13 +93,12 @@ func doctorCommand() *cobra.Command {
 				if err != nil {
 					return failed(err)
 				}
-				found = append(doctor.ExamineBrokerUnit(cfg, effective.File), found...)
-				return failed(showFindings(cmd.OutOrStdout(), output, cfg, found))
+				return failed(show(append(doctor.ExamineBrokerUnit(cfg, effective.File), found...)))
 			}
 			running.InContainer = setup.MovesContainer(cfg, effective.File)
 			running.CheckCutOff = func(ctx context.Context) error { return tryCutOff(ctx, effective) }
 			found, err := running.ExamineBeforeMigration(ctx, cfg, *bc, cmd.ErrOrStderr())
-			return failed(cmp.Or(err, showFindings(cmd.OutOrStdout(), output, cfg, found)))
+			return failed(cmp.Or(err, show(found)))
 		},
 	}
 	configFlag(cmd, ownFileUsage)

@@ -101,7 +101,7 @@ func reportEnd(cmd *cobra.Command, err error) int {
 		return 0
 	}
 	text, code := fmt.Sprintln("lockstep:", err), exitFailed
-	if next := cmp.Or(afterLeaving(cmd, err), nextStep(err)); next != "" {
+	if next := cmp.Or(afterLeaving(cmd, err), unitAdvice(cmd, err), nextStep(err)); next != "" {
 		text += fmt.Sprintln("next:", next)
 	}
 	if _, ok := errors.AsType[*failure](err); !ok {

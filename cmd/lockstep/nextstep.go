@@ -9,7 +9,10 @@ import (
 	"os"
 	"syscall"
 
+	"github.com/spf13/cobra"
+
 	"lockstep/internal/demo/drill"
+	"lockstep/internal/ops/nodeunit"
 	"lockstep/internal/ops/verify"
 )
 
@@ -46,6 +49,24 @@ var nextSteps = []struct {
 	{[]error{fs.ErrNotExist}, "check the path's spelling, and that it exists on this machine"},
 	{[]error{syscall.ENOSPC, syscall.EDQUOT}, "free space on that disk, then start again: no acknowledged data is lost"},
 	{[]error{syscall.EMFILE, syscall.ENFILE}, "raise the limit of open files (ulimit -n, or LimitNOFILE in a systemd unit)"},
+}
+
+// unitAdvice replaces the advice to start a node by hand, if the command has asked the node that systemd runs. Otherwise it returns "".
+func unitAdvice(cmd *cobra.Command, failure error) string {
+	if !errors.Is(failure, errNoNode) || cmd.Flags().Changed("admin") {
+		return ""
+	}
+	file, _ := configFile(cmd)
+	if file == "" {
+		return ""
+	}
+
+	ctx := context.Background()
+	unit := nodeunit.Find(ctx)
+	if unit == nil || unit.ConfigFile() != file {
+		return ""
+	}
+	return unit.Advice(ctx)
 }
 
 // nextStep returns what to do about an error, "" if there is no general advice.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -14,10 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/internal/admin"
-	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/restore"
-	"lockstep/internal/kafkaconfig"
-	"lockstep/internal/replica/copytime"
 	"lockstep/internal/sys/progress"
 	"lockstep/internal/sys/watch"
 )
@@ -36,22 +32,26 @@ type restoreFlags struct {
 	request                  restore.Request
 	at, lostAt               string
 	skipOffsets              int64
-	configs                  []string
+	topics, configs          []string
 	all, cancel, yes, dryRun bool
 }
 
 func restoreCommand() *cobra.Command {
 	var f restoreFlags
 	cmd := &cobra.Command{
-		Use:   "restore",
-		Short: "Restore a topic from the backup, or restore everything into a new cluster",
-		Long: `Restore a topic from the backup, or restore everything into a new cluster.
+		Use:   "restore [TOPIC...]",
+		Short: "Restore topics from the backup, or restore everything into a new cluster",
+		Long: `Restore topics from the backup, or restore everything into a new cluster.
 
 A restored topic has the records that a read_committed consumer could read at the restore point,
 at the same offsets. Its configs and the committed offsets of its consumer groups are restored
-too. --all also restores the ACLs, quotas and SCRAM users that the cluster does not have. Nothing
-is overwritten. Small topics are restored first, and clients see each topic as soon as it is
-complete.
+too. --all also restores the ACLs, quotas and SCRAM users that the cluster does not have. No record
+is overwritten. Clients see each topic as soon as it is complete.
+
+A topic may be in use. If clients have created it again after its deletion, its new records follow
+the restored ones. If retention or DeleteRecords has removed records, they come back in front of
+the others. Its clients wait meanwhile, and no consumer group skips a record. The plan says which
+records get new offsets, and what may be read twice.
 
 New records get offsets above all that a topic of the same name has used, so that no consumer
 skips a new record. The offsets in between stay unused, and the plan shows the first new offsets.
@@ -60,11 +60,12 @@ The command prints its plan and asks for confirmation. It refuses a plan that do
 every broker's disk, or that brings protected topics into a cluster without an authorizer. The
 restore runs on the node that the command contacts. It continues if the command exits, and resumes
 if the node restarts.`,
-		Example: `  lockstep restore orders
+		Example: `  lockstep restore orders payments
   lockstep restore --topic orders --at 2026-12-27T09:30:00Z --as orders-0930
   lockstep restore --all`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		Args: cobra.ArbitraryArgs,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			f.topics = append(f.topics, args...)
 			if cmd.Flags().Changed("skip-offsets") {
 				f.request.SkipOffsets = &f.skipOffsets
 			}
@@ -83,12 +84,12 @@ if the node restarts.`,
 
 func (f *restoreFlags) addRestoreFlags(cmd *cobra.Command) {
 	set, o := cmd.Flags(), &f.request
-	set.StringVar(&o.Topic, "topic", "", "the topic to restore, which may have been deleted")
+	set.StringArrayVar(&f.topics, "topic", nil, "a topic to restore, which may be deleted or in use; may be repeated")
 	set.BoolVar(&f.all, "all", false, "restore all topics and access rules; the cluster must have no topics except those restored "+
 		"from the same point")
 	set.BoolVar(&f.cancel, "cancel", false, "cancel an unfinished restore, and remove what it has written to the node's broker")
 	set.StringVar(&f.at, "at", "", "use the last restore point up to this time, such as 2026-12-27T09:30:00Z, or 90m for 90 minutes "+
-		"ago; default: the newest point")
+		"ago; default: the newest point, or the last one before a topic in use lost records")
 	set.StringVar(&o.As, "as", "", "restore the topic under this name, without its ACLs")
 	set.StringVar(&o.Cluster, "cluster", "", "id of the cluster whose backup to read, if the store holds several clusters")
 	set.StringVar(&o.Branch, "branch", "", "which history to restore from, if the backup has several; lockstep backup list shows them")
@@ -113,8 +114,15 @@ func (f *restoreFlags) addRestoreFlags(cmd *cobra.Command) {
 }
 
 func (f *restoreFlags) read(now time.Time) (err error) {
-	if f.request.Topic == "" && !f.all && !f.cancel {
+	switch {
+	case len(f.topics) == 0 && !f.all && !f.cancel:
 		return errors.New("name a topic with --topic, or pass --all")
+	case len(f.topics) > 0 && (f.all || f.cancel):
+		return errors.New("--all and --cancel take no topic")
+	case slices.Contains(f.topics, ""):
+		return errors.New("the topic's name is empty")
+	case len(f.topics) > 1 && f.request.As != "":
+		return errors.New("--as takes one topic")
 	}
 	if f.request.At, err = parseMoment(f.at, now); err != nil {
 		return fmt.Errorf("--at %w", err)
@@ -130,7 +138,27 @@ func (f *restoreFlags) read(now time.Time) (err error) {
 		}
 		f.request.Config[strings.TrimSpace(name)] = value
 	}
-	return f.request.Check()
+	for _, request := range f.requests() {
+		if err := request.Check(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// requests returns one request for each topic, or one for all. Each topic has its own restore point.
+func (f *restoreFlags) requests() (all []restore.Request) {
+	for i, topic := range f.topics {
+		if slices.Index(f.topics, topic) == i {
+			request := f.request
+			request.Topic = topic
+			all = append(all, request)
+		}
+	}
+	if all == nil {
+		return []restore.Request{f.request}
+	}
+	return all
 }
 
 // parseMoment reads a time without a zone as local time. The plan shows how it was read.
@@ -151,40 +179,81 @@ func parseMoment(text string, now time.Time) (time.Time, error) {
 }
 
 func (f *restoreFlags) run(ctx context.Context, cmd *cobra.Command, client *admin.Client, addr string) error {
-	out, stderr := cmd.OutOrStdout(), cmd.ErrOrStderr()
 	if f.cancel {
 		return f.cancelRestore(ctx, cmd, client, addr)
 	}
-	bar := progress.Start(stderr, "restore")
-	stop := explainWait(ctx, client, addr, "reading the store", bar.Set)
-	plan, err := client.PlanRestore(ctx, addr, f.request)
-	stop()
-	bar.Done()
-	if err != nil {
-		return err
-	}
-	if err := printResult(out, f.output, plan, printPlan); err != nil {
-		return err
-	}
-	if err := plan.Refusal(); err != nil || f.dryRun {
+	plans, err := f.showPlans(ctx, cmd, client, addr)
+	if err != nil || f.dryRun || len(plans) == 0 {
 		return err
 	}
 	if !f.yes && !confirmed(ctx, cmd, "Restore?") {
 		return errors.New("nothing was restored: answer yes, or pass --yes")
 	}
+
+	for i, plan := range plans {
+		if err := f.execute(ctx, cmd, client, addr, plan); err != nil && i+1 < len(plans) {
+			return fmt.Errorf("%w; %d more topics were not begun: run the same command again for them", err, len(plans)-i-1)
+		} else if err != nil {
+			return err
+		}
+	}
+
+	switch {
+	case f.output == outputJSON:
+	case len(plans[0].Topics) == 0:
+		_, err = fmt.Fprintln(cmd.OutOrStdout(), "restored the access rules above, and no topic")
+	default:
+		_, err = fmt.Fprintf(cmd.OutOrStdout(), "restored; the broker of node %d has the records, and clients can read them\n"+
+			"next: if the cluster has more brokers, lockstep status --wait 1h returns when they have their copies\n", plans[0].Node)
+	}
+	return err
+}
+
+// showPlans prints the plan of each request, and returns those that have something to do. It fails if one of them is refused.
+func (f *restoreFlags) showPlans(ctx context.Context, cmd *cobra.Command, client *admin.Client, addr string) (plans []*restore.Plan, _ error) {
+	for i, request := range f.requests() {
+		plan, err := planRestore(ctx, cmd, client, addr, request)
+		if err != nil {
+			return nil, err
+		}
+		if i > 0 && f.output != outputJSON {
+			fmt.Fprintln(cmd.OutOrStdout())
+		}
+		if err := cmp.Or(printResult(cmd.OutOrStdout(), f.output, plan, printPlan), plan.Refusal()); err != nil {
+			return nil, err
+		}
+		if !plan.AlreadyRestored {
+			plans = append(plans, plan)
+		}
+	}
+	return plans, nil
+}
+
+func planRestore(ctx context.Context, cmd *cobra.Command, client *admin.Client, addr string, request restore.Request) (*restore.Plan, error) {
+	bar := progress.Start(cmd.ErrOrStderr(), "restore")
+	defer bar.Done()
+	defer explainWait(ctx, client, addr, "reading the store", bar.Set)()
+	return client.PlanRestore(ctx, addr, request)
+}
+
+// execute carries out a plan that the operator has seen. A node keeps only its last plan, so one of several is made again.
+func (f *restoreFlags) execute(ctx context.Context, cmd *cobra.Command, client *admin.Client, addr string, shown *restore.Plan) (err error) {
+	plan := shown
+	if len(f.requests()) > 1 {
+		request := shown.Request
+		request.At = shown.Time
+		request.Cluster, _, _ = strings.Cut(shown.Point, "/")
+		if plan, err = planRestore(ctx, cmd, client, addr, request); err != nil {
+			return err
+		}
+		if plan.Point != shown.Point || (plan.Merge == nil) != (shown.Merge == nil) {
+			return fmt.Errorf("topic %s has changed since its plan was shown, and was not restored", shown.Request.Topic)
+		}
+	}
 	if err := client.StartRestore(ctx, addr, plan.ID); err != nil {
 		return err
 	}
-	if err := awaitRestore(ctx, client, addr, plan.ID, stderr); err != nil || f.output == outputJSON {
-		return err
-	}
-	if len(plan.Topics) == 0 {
-		_, err = fmt.Fprintln(out, "restored the access rules above, and no topic")
-		return err
-	}
-	_, err = fmt.Fprintf(out, "restored; the broker of node %d has the records, and clients can read them\n"+
-		"next: if the cluster has more brokers, lockstep status --wait 1h returns when they have their copies\n", plan.Node)
-	return err
+	return awaitRestore(ctx, client, addr, plan.ID, cmd.ErrOrStderr())
 }
 
 func (f *restoreFlags) cancelRestore(ctx context.Context, cmd *cobra.Command, client *admin.Client, addr string) error {
@@ -198,6 +267,10 @@ func (f *restoreFlags) cancelRestore(ctx context.Context, cmd *cobra.Command, cl
 		work = append(work, fmt.Sprintf("this cancels the restore, which has written %s of %s, and removes its unfinished topics from the broker",
 			progress.Bytes(p.Bytes), progress.Bytes(p.Total)))
 	}
+	if p.KeptOffsets > 0 && !p.Ended {
+		work = append(work, fmt.Sprintf("if the restore has deleted the topic in use, its %d or more offsets are only in the backup until you restore it again",
+			p.KeptOffsets))
+	}
 	if err := confirmCancel(ctx, cmd, f.yes, work); err != nil {
 		return err
 	}
@@ -207,100 +280,6 @@ func (f *restoreFlags) cancelRestore(ctx context.Context, cmd *cobra.Command, cl
 	}
 	fmt.Fprintln(cmd.ErrOrStderr(), "the unfinished topics are removed; topics that clients can already see are kept")
 	return nil
-}
-
-func printPlan(w io.Writer, p *restore.Plan) error {
-	cluster, _, _ := strings.Cut(p.Point, "/")
-	fmt.Fprintf(w, "the point of %s, of cluster %s, through node %d\n\n", archive.FormatTime(p.Time), cluster, p.Node)
-	t := newTable(w, "TOPIC\tPARTITIONS\tOFFSETS\tSIZE\tEXPIRED\tGROUPS\tGAP\tFILLERS\tCONFIGS")
-	for _, topic := range p.Topics[:min(len(p.Topics), plannedTopics)] {
-		var configs []string
-		for _, name := range slices.Sorted(maps.Keys(topic.Config)) {
-			if name == kafkaconfig.InheritedPolicy {
-				continue
-			}
-			configs = append(configs, name+"="+strings.Trim(fmt.Sprintf("%.60q", topic.Config[name]), `"`))
-		}
-		if p.Segments && (p.CopySegments || p.CopySeconds == 0) {
-			topic.Fillers = topic.FileFillers
-		}
-		fmt.Fprintf(t, "%s\t%d\t%d\t%s\t%s\t%d\t%d\t%d\t%s\n", topic.Name, topic.Partitions, topic.Offsets, progress.Bytes(topic.Bytes), progress.Bytes(topic.ExpiredBytes),
-			topic.Groups, topic.SkippedOffsets(), topic.Fillers, dash(strings.Join(configs, " ")))
-	}
-	if err := t.Flush(); err != nil {
-		return err
-	}
-	if more := len(p.Topics) - plannedTopics; more > 0 {
-		fmt.Fprintf(w, "and %d more, which -o json lists\n", more)
-	}
-	printCost(w, p)
-	if err := printOffsetGap(w, p); err != nil {
-		return err
-	}
-	if p.Request.Topic == "" {
-		fmt.Fprintf(w, "the point has %d ACLs, %d quotas, %d SCRAM users\n", p.ACLs, p.Quotas, p.Users)
-	}
-	rules := cmp.Or(p.Rules, new(restore.RuleReport))
-	for _, line := range rules.Restored {
-		fmt.Fprintln(w, "returns:", line)
-	}
-	for _, line := range rules.Kept {
-		fmt.Fprintln(w, "stays:", line)
-	}
-	for _, warning := range p.Warnings {
-		fmt.Fprintln(w, "warning:", warning)
-	}
-	return nil
-}
-
-func printCost(w io.Writer, p *restore.Plan) {
-	room := "their free space is not known"
-	if p.FreeSpace >= 0 {
-		room = "the fullest has " + progress.Bytes(p.FreeSpace) + " above its reserve"
-	}
-	fmt.Fprintf(w, "\n%s for each broker; %s\n", progress.Bytes(max(p.Space, p.Bytes)), room)
-	if p.Seconds == 0 { // there are no records to restore
-		return
-	}
-	fmt.Fprintf(w, "about %s until all is served", progress.Estimate(p.Seconds))
-	if p.CopySeconds > 0 {
-		fmt.Fprintf(w, ", and %s more until every broker has it", progress.Estimate(p.CopySeconds))
-	}
-	if throttled, longer := copytime.Throttled(p.Space, p.Seconds); longer {
-		fmt.Fprintf(w, "; each step takes %s if it is slowed for the clients", progress.Estimate(throttled))
-	}
-	fmt.Fprintln(w)
-}
-
-func printOffsetGap(w io.Writer, p *restore.Plan) error {
-	g := p.OffsetGap
-	if g.Offsets() == 0 {
-		return nil
-	}
-
-	fmt.Fprintf(w, "a gap of %d offsets precedes the new records; a broker needs about %s for it, when they arrive\n",
-		g.Offsets(), progress.Estimate(g.Seconds))
-	estimate := fmt.Sprintf("are an estimate for up to %s after the last known log ends, from a peak of %.0f records a second in a partition",
-		progress.Estimate(g.LostSeconds), g.Rate)
-	for _, part := range []struct {
-		offsets int64
-		source  string
-	}{
-		{g.Requested, "are from --skip-offsets"},
-		{g.Final, "reach the log ends that this cluster recorded at the deletion"},
-		{g.Seen, "reach the log ends of later restore points"},
-		{g.Estimated, estimate},
-	} {
-		if part.offsets > 0 {
-			fmt.Fprintf(w, "  %d %s\n", part.offsets, part.source)
-		}
-	}
-
-	firstNew := make(map[string][]int64)
-	for _, t := range p.Topics {
-		firstNew[t.Name] = t.FirstNewOffsets
-	}
-	return printFirstNewOffsets(w, firstNew)
 }
 
 // awaitRestore keeps waiting through a restart of the node.

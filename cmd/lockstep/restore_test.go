@@ -76,7 +76,7 @@ func restoreDeleted(t *testing.T, witness int32, weak ...weakbroker.Weakness) {
 	c.request(1, &kmsg.AlterPartitionAssignmentsRequest{AllowReplicationFactorChange: true, Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{
 		{Topic: "orders", Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: []int32{1}}}}}})
 	c.prints(2, backupCommand, []string{"now"}, 0, `the point of \S+ is complete \(node 1\)`)
-	c.prints(2, restoreCommand, []string{"--topic", "orders", "--yes"}, 1, `topic orders exists, and a restore overwrites nothing`)
+	c.prints(2, restoreCommand, []string{"--topic", "orders", "--yes"}, 1, `topic orders exists, and the backup has no records that the topic has lost`)
 	c.prints(2, restoreCommand, []string{"--all", "--yes"}, 1, `needs a cluster without topics`)
 	c.prints(3, restoreCommand, []string{"--topic", "orders"}, 1, `no backup.to: run the command at node 1|is a witness`)
 	c.deleteTopic(1, "orders")

@@ -37,8 +37,11 @@ init writes the file, and lockstep config prints and checks the resulting config
 		Example: `  lockstep serve --config /etc/lockstep/lockstep.yaml --set log.level=debug`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			effective, err := loadEffective(cmd, sets)
+			effective, err := loadToServe(cmd, sets)
 			if err != nil {
+				return err
+			}
+			if err := checkDataDirOwner(effective.Config.DataDir, os.Geteuid()); err != nil {
 				return err
 			}
 			if err := (leaving.Machine{ConfigFile: effective.File}).CheckStart(); err != nil {

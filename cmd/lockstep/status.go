@@ -131,10 +131,11 @@ func (f *adminFlags) client(cmd *cobra.Command) (*admin.Client, error) {
 		c, err := adminClient(cmd)
 		return c, failed(err)
 	}
-	cfg, err := configs.Load(file, nil, os.Environ())
-	if err != nil {
+	effective, err := configs.LoadEffective(file, nil, os.Environ())
+	if err != nil && !configs.IsOnlyBackup(err) {
 		return nil, fmt.Errorf("configuration: %w", err)
 	}
+	cfg := effective.Config
 	f.addrs = []string{cfg.Admin.Listen}
 	c, err := admin.OwnClient(cfg.Admin)
 	if err != nil {
@@ -195,6 +196,9 @@ func printStatus(w io.Writer, st *status.Cluster) error {
 	}
 	if st.Backup != nil {
 		fmt.Fprintln(w, "  backup:", st.Backup)
+		if b := st.Backup; b.ExcludedCount > 0 {
+			fmt.Fprintln(w, "  not in the backup:", withoutControls(b.ExcludedText()))
+		}
 	} else {
 		fmt.Fprintln(w, "  backup: none, no node that is up has backup.to")
 	}
@@ -314,6 +318,9 @@ func headline(st *status.Cluster) string {
 	}
 	if len(st.OneCopy) > 0 {
 		health += ", one copy"
+	}
+	if st.Backup != nil && st.Backup.Stopped {
+		health += ", BACKUP STOPPED"
 	}
 	catalog := "no catalog leader"
 	if len(st.Groups) > 0 && st.Groups[0].Leader > 0 {

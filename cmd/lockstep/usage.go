@@ -10,7 +10,7 @@ import (
 )
 
 // takeTopic are the commands whose --topic may also be the argument, as it is for adopt and rebuild.
-var takeTopic = []string{"lockstep restore", "lockstep verify", "lockstep backup list"}
+var takeTopic = []string{"lockstep verify", "lockstep backup list"}
 
 // otherNames are what other tools call a command. They are only suggested, since most of these commands change something.
 var otherNames = map[string][]string{

@@ -21,10 +21,16 @@ contents:
   - src: bin/package/${ARCH}/lockstep
     dst: /usr/bin/lockstep
     expand: true
+  # dpkg would ask about a configuration file at every change of the template, so postinstall copies it there. rpm never asks,
+  # and would rename the operator's file if an upgrade no longer had it.
+  - src: deploy/package/lockstep.yaml
+    dst: /usr/share/lockstep/lockstep.yaml
+    file_info: {mode: 0644}
   - src: deploy/package/lockstep.yaml
     dst: /etc/lockstep/lockstep.yaml
     type: config|noreplace
     file_info: {mode: 0644}
+    packager: rpm
   - src: bin/package/lockstep.service
     dst: /usr/lib/systemd/system/lockstep.service
   - src: deploy/systemd/after-kafka.conf
@@ -36,7 +42,6 @@ contents:
     file_info: {mode: 0644}
   - src: deploy/package/needrestart.conf
     dst: /etc/needrestart/conf.d/lockstep.conf
-    type: config|noreplace
     file_info: {mode: 0644}
     packager: deb
   - src: bin/package/tree/man

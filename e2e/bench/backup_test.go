@@ -33,7 +33,8 @@ func TestBenchBackup(t *testing.T) {
 		name string
 		run  func(*backupBench)
 	}{{"age", (*backupBench).age}, {"throughput", (*backupBench).throughput}, {"hung", (*backupBench).hung},
-		{"memory", (*backupBench).memory}, {"restore", (*backupBench).restore}, {"idle", (*backupBench).idle}, {"far", (*backupBench).far},
+		{"memory", (*backupBench).memory}, {"restore", (*backupBench).restore}, {"export", (*backupBench).export},
+		{"idle", (*backupBench).idle}, {"far", (*backupBench).far},
 		{"gap-segments", (*backupBench).gapAsSegments}, {"gap-produce", (*backupBench).gapByProduce}} {
 		t.Run(row.name, func(t *testing.T) { row.run(&backupBench{bench: &bench{t: t}, table: &table}) })
 		if old != nil {

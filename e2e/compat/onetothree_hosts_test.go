@@ -223,6 +223,9 @@ func (h *host) show(units []string) (text string) {
 			_, command, _ := strings.Cut(strings.TrimSpace(string(dropIn)), "\nExecStartPre=")
 			text += "ExecStartPre=" + command + "|"
 		}
+		if unit == "lockstep" {
+			text += "User=lockstep|ExecStart={ argv[]=lockstep serve --config /etc/lockstep/lockstep.yaml ; }|"
+		}
 		text += fmt.Sprintf("Id=%s.service|LoadState=loaded|MainPID=%d|ActiveState=%s||", unit, pid, state)
 	}
 	return text

@@ -49,6 +49,12 @@ func TestReboots(t *testing.T) {
 			}
 		})
 	}
+
+	t.Run("backup", func(t *testing.T) {
+		if s := newSite(t, options{machines: 1}); s != nil {
+			s.backUpAndRestore()
+		}
+	})
 }
 
 // killAfterEveryStep migrates and leaves in rounds. Round N kills each command after its step N, and reboots the

@@ -180,15 +180,16 @@ func (ts *Transactions) CompletedBelow(recovery int16) uint64 {
 	if e := ts.uncompleted.Front(); e != nil {
 		return e.Value.(*TransactionalID).Current.Number
 	}
-	return ts.nextTransaction(recovery)
+	return ts.NextNumber(recovery)
 }
 
 // NextWriter returns the broker producer for the next transaction, if it needs a new one.
 func (ts *Transactions) NextWriter(seed uint64, recovery int16) partlog.Writer {
-	return partlog.NewWriter(seed + ts.nextTransaction(recovery))
+	return partlog.NewWriter(seed + ts.NextNumber(recovery))
 }
 
-func (ts *Transactions) nextTransaction(recovery int16) uint64 {
+// NextNumber returns the number that the next transaction will get.
+func (ts *Transactions) NextNumber(recovery int16) uint64 {
 	return max(ts.lastNumber+1, FirstNumber(recovery))
 }
 
@@ -251,7 +252,7 @@ func (ts *Transactions) makeRoom(id string, limit int32) (forgotten int, ok bool
 
 // beginTransaction opens a transaction with the next number and turn (see partlog.Writer).
 func (ts *Transactions) beginTransaction(env Env, t *TransactionalID, nowMs int64) {
-	next := partlog.Transaction{Number: ts.nextTransaction(env.Recovery), Writer: partlog.Writer{Producer: t.Current.Producer, Turn: t.Current.Turn + 1}}
+	next := partlog.Transaction{Number: ts.NextNumber(env.Recovery), Writer: partlog.Writer{Producer: t.Current.Producer, Turn: t.Current.Turn + 1}}
 	// After a recovery brokers may have seen later turns than the catalog.
 	if t.Current.Number == 0 || next.Turn == partlog.Turns || t.Current.Number>>counterBits != next.Number>>counterBits {
 		next.Writer = ts.NextWriter(env.Seed, env.Recovery)

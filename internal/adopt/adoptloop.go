@@ -38,6 +38,7 @@ func (a *Adopter) adoptLoop(ctx context.Context) {
 			auto.lastSeen, lister.at = nil, time.Time{} // stale by the time this node leads again
 			continue
 		}
+		a.endAbandonedPauses(ctx)
 		adopts := a.cfg.AutoAdopt && round
 		if awaited && a.cfg.TakeOver != nil || !adopts && !lister.due() { // takeOver does the initial listing
 			continue

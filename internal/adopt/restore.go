@@ -58,6 +58,7 @@ type Restored struct {
 	Epochs       []int32                 // as in fsm.KnownAs
 	EpochOffset  int32                   // as in fsm.AdoptTopic
 	LastProducer int64
+	KafkaID      [16]byte // of the topic that the restore has taken from its running clients; zero if there was none
 	Logs         foreigntopics.RestoredLogs
 }
 
@@ -93,6 +94,29 @@ func (a *Adopter) anyRestores() bool {
 	return false
 }
 
+// endAbandonedPauses lets producers write to the topics whose restoring node is down, or has no restore. That is always safe; see
+// fsm.Pause.
+func (a *Adopter) endAbandonedPauses(ctx context.Context) {
+	announced := a.view.Announcements()
+	var abandoned []uint64
+	a.node.Catalog().Read(func(g *fsm.Group) {
+		for t := range g.Catalog.PendingTopics() {
+			if t.Pause == nil || t.State == fsm.TopicDeleting {
+				continue
+			}
+			if node := announced[t.Pause.Node]; node == nil || node.Restore == nil {
+				abandoned = append(abandoned, t.ID)
+			}
+		}
+	})
+
+	for _, topic := range abandoned {
+		if _, err := a.submit(ctx, fsm.KindPauseTopic, fsm.PauseTopic{Topic: topic}); err != nil {
+			a.log.Debug("cannot end the pause of a topic yet", "topic-id", topic, "error", err)
+		}
+	}
+}
+
 // NameTaken reports whether the catalog has a topic of that name. Any goroutine.
 func (a *Adopter) NameTaken(name string) bool { return a.node.TopicNamed(name) != nil }
 
@@ -124,11 +148,19 @@ func (a *Adopter) MayRestore(ctx context.Context, names []string, onlyOnes bool)
 			case t.Restoring && (onlyOnes || slices.Contains(names, t.Name)):
 				return fmt.Errorf("node %d restores topic %s already: wait for it, or run lockstep restore --cancel there", id, t.Name)
 			case slices.Contains(names, t.Name):
-				return fmt.Errorf("the broker of node %d holds a topic %s of its own: delete it directly on that broker, or pass another name with --as", id, t.Name)
+				return fmt.Errorf("the broker of node %d holds a topic %s of its own, with %d offsets: pass another name with --as, "+
+					"or delete it directly on that broker if nobody needs them", id, t.Name, offsetsOf(t))
 			}
 		}
 	}
 	return nil
+}
+
+func offsetsOf(t foreigntopics.ForeignTopic) (n int64) {
+	for _, p := range t.Partitions {
+		n += p.End - p.Start
+	}
+	return n
 }
 
 func mayRestore(c *fsm.Catalog, names []string, onlyOnes bool) error {
@@ -144,7 +176,7 @@ func mayRestore(c *fsm.Catalog, names []string, onlyOnes bool) error {
 		if t := c.TopicByName(name); t != nil && t.State == fsm.TopicDeleting {
 			return fmt.Errorf("topic %s is still being deleted: try again in a moment", name)
 		} else if t != nil {
-			return fmt.Errorf("topic %s exists, and a restore overwrites nothing: pass another name with --as, or delete it first", name)
+			return fmt.Errorf("topic %s exists, and a restore overwrites nothing: pass another name with --as; a restore under the topic's own name keeps its records", name)
 		}
 		if other := c.CollidingTopic(name); other != "" {
 			return fmt.Errorf("topic %s would collide with %s, because '.' and '_' are the same in metric names: pass another name with --as", name, other)
@@ -225,8 +257,9 @@ func (a *Adopter) AdoptRestored(ctx context.Context, t Restored) error {
 	if a.node.FeatureLevel() >= fsm.FinalEndsLevel {
 		command.RestoredFrom = t.Point
 	}
-	if t.Epochs != nil {
-		command.KnownAs = &fsm.KnownAs{Epochs: t.Epochs}
+	command.WasInUse = t.KafkaID != [16]byte{}
+	if t.Epochs != nil || command.WasInUse {
+		command.KnownAs = &fsm.KnownAs{ID: t.KafkaID, Epochs: t.Epochs}
 	}
 	if err := a.submitAdoption(ctx, command); err != nil {
 		return err

@@ -146,6 +146,12 @@ func restored(ctx context.Context, a *archive.Archive, chain []archive.Point) (*
 	if err != nil {
 		return nil, nil, err
 	}
+	got, err := replayed(ctx, a, []archive.Source{archive.SourceOf(chain, s)}, s)
+	return s, got, err
+}
+
+// replayed returns the records of the sources, for the topics that are fully stored in s.
+func replayed(ctx context.Context, a *archive.Archive, sources []archive.Source, s *format.State) (map[format.TP][]record, error) {
 	logs, got := map[format.TP]*restore.Log{}, map[format.TP][]record{}
 	for at := range s.Partitions {
 		if !s.FullyStored(at.Topic) {
@@ -166,7 +172,7 @@ func restored(ctx context.Context, a *archive.Archive, chain []archive.Point) (*
 			})
 		}}
 	}
-	return s, got, restore.Replay(ctx, a, chain, s, logs, func(int64) {})
+	return got, restore.Replay(ctx, a, sources, s, logs, func(int64) {})
 }
 
 func lastValues(records []record) map[string]record {

@@ -37,6 +37,8 @@ type Live struct {
 	SharePartitions *sharepartition.Manager
 	// Defaults returns the default topic configs, or nil while they are unknown.
 	Defaults func() map[string]string
+	// Excludes reports whether backup.exclude leaves a topic out.
+	Excludes func(topic string) bool
 	// ReadStretch reads consecutive batches from a node's replica (repair.Fetcher.Read).
 	ReadStretch func(ctx context.Context, node int32, tp fsm.TP, from int64) (repair.Stretch, error)
 }
@@ -100,14 +102,31 @@ func (l *Live) Catalog(ctx context.Context) (*Catalog, error) {
 	if replacing {
 		return nil, errReplacing
 	}
-	c.State.Offsets = make(map[format.GroupTP]format.Offset, len(offsets))
-	for _, e := range offsets {
-		c.State.Offsets[e.Key] = e.Value
-	}
+	c.setOffsets(offsets, l.Excludes)
 	if c.State.Cluster.Defaults = l.Defaults(); c.Origin == "" || c.State.Cluster.Defaults == nil {
 		return nil, errNotInitialized
 	}
 	return c, nil
+}
+
+// setOffsets gives the state the groups' offsets, and leaves out the excluded topics with theirs.
+func (c *Catalog) setOffsets(offsets []format.Entry[format.GroupTP, format.Offset], excludes func(topic string) bool) {
+	leftOut := make(map[uint64]bool)
+	c.State.Excluded = make(map[string]bool)
+	for id, t := range c.State.Topics {
+		if excludes(t.Name) {
+			leftOut[id] = true
+			c.State.Excluded[t.Name] = true
+			delete(c.State.Topics, id)
+		}
+	}
+
+	c.State.Offsets = make(map[format.GroupTP]format.Offset, len(offsets))
+	for _, e := range offsets {
+		if !leftOut[e.Key.Topic] {
+			c.State.Offsets[e.Key] = e.Value
+		}
+	}
 }
 
 // errReplacing postpones a point that would have neither the old topic nor the new one, and would yet be complete.

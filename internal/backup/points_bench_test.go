@@ -41,7 +41,7 @@ func BenchmarkTopicOutOfAWeek(b *testing.B) {
 		}
 		batches := 0
 		logs := map[format.TP]*restore.Log{{Topic: topic}: {Append: func(partlog.Item) error { batches++; return nil }}}
-		if err := restore.Replay(ctx, a, chain, c.State, logs, func(int64) {}); err != nil || batches != points {
+		if err := restore.Replay(ctx, a, []archive.Source{archive.SourceOf(chain, c.State)}, c.State, logs, func(int64) {}); err != nil || batches != points {
 			b.Fatal(batches, err)
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"lockstep/internal/backup/format"
@@ -64,6 +66,17 @@ func (u *Uploader) reportOutcome(o *outcome) {
 		}
 	})
 	u.reportNotes(o.at)
+}
+
+// maxReportedTopics is how many excluded topics a report names.
+const maxReportedTopics = 20
+
+func (u *Uploader) reportExcluded(topics map[string]bool) {
+	names := slices.Sorted(maps.Keys(topics))
+	u.updateReport(func(r *Report) {
+		r.Excluded.Count = len(names)
+		r.Excluded.Topics = names[:min(len(names), maxReportedTopics)]
+	})
 }
 
 // reportNotes copies verification, damage and folder changes from the notes to the report. It is safe for concurrent use.

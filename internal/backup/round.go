@@ -33,6 +33,7 @@ func (u *Uploader) round(ctx context.Context) outcome {
 	c := u.prepare(ctx, full, &o)
 	if c != nil {
 		o.at = c.readAt
+		u.reportExcluded(c.State.Excluded)
 		u.commitNotes(ctx)
 		o.storeErr = u.takePoints(ctx, c, full, &o)
 		u.commitNotes(ctx)
@@ -125,7 +126,7 @@ func (u *Uploader) refreshSession(ctx context.Context, c *clusterState, full boo
 
 func (u *Uploader) takePoints(ctx context.Context, c *clusterState, full bool, o *outcome) (err error) {
 	s := u.session
-	if len(s.activeGenerations) == 0 && len(c.State.Topics) == 0 { // a new cluster, perhaps created as the target of a restore
+	if len(s.activeGenerations) == 0 && len(c.State.Topics)+len(c.State.Excluded) == 0 { // a new cluster, perhaps created as the target of a restore
 		o.complete = true
 		return nil
 	}

@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,6 +25,7 @@ type Config struct {
 	// StoreID is the store.ID, which changes with backup.to. IsDirectory is false for a bucket.
 	StoreID     string
 	IsDirectory bool
+	Exclude     []string // backup.exclude, for the report
 	// Reports returns the backup status of each running node that has a broker.
 	Reports func() map[int32]Report
 	Logger  hclog.Logger
@@ -74,7 +76,8 @@ func New(cfg Config, a *archive.Archive, c Cluster) *Uploader {
 	cfg.objectBytes, cfg.readRetryDelay = cmp.Or(cfg.objectBytes, format.ObjectBytes), cmp.Or(cfg.readRetryDelay, readRetryDelay)
 	u := &Uploader{cfg: cfg, log: cfg.Logger, archive: a, cluster: c, wake: make(chan struct{}, 1)}
 	u.maintainer.u, u.notes.tag.UploaderID = u, format.NewID()
-	u.report.Set(Report{IntervalMs: cfg.Interval.Milliseconds(), KeepMs: cfg.Keep.Milliseconds(), Key: a.Keys.ID()})
+	u.report.Set(Report{IntervalMs: cfg.Interval.Milliseconds(), KeepMs: cfg.Keep.Milliseconds(), Key: a.KeyID(),
+		Excluded: announce.ExcludedTopics{Patterns: slices.Sorted(slices.Values(cfg.Exclude))}})
 	return u
 }
 

@@ -40,28 +40,43 @@ type safeguards struct {
 func (n *Node) newSafeguards() (s *safeguards, err error) {
 	cfg, self, m := n.cfg, n.cfg.Node.ID, n.parts.Monitor
 	s = &safeguards{n: n, live: &backup.Live{Self: self, ClusterID: cfg.Cluster.ID, Node: n.raft, Monitor: m, Views: n.parts.Publisher, Requests: n.parts.Requests,
-		Defaults: n.topicDefaults, ReadStretch: n.readStretch, SharePartitions: n.parts.SharePartitions}}
+		Defaults: n.topicDefaults, ReadStretch: n.readStretch, SharePartitions: n.parts.SharePartitions, Excludes: cfg.Backup.Excludes}}
 	s.saved = n.newSavedRecords()
 	s.live.Serve()
 	backupNowCall.Handle(n.raft, s.nowHere)
 	s.disk = diskspace.New(diskspace.Config{Reserve: cfg.Disk.ReserveOf, DataDirReserve: cfg.Disk.DataDirReserveOf, DataDir: cfg.DataDir, LogDirs: cfg.Broker.LogDirs,
 		BrokerDisks: n.broker.disks, TopicSizes: n.broker.space.TopicSizes, PendingBytes: m.PendingBytes, Logger: n.log.Named("disk")})
 	if cfg.Backup.To != "" {
-		if s.archive, err = archive.New(cfg.Backup); err != nil {
-			return nil, err
-		}
-		isDirectory := !strings.HasPrefix(cfg.Backup.To, configs.S3Scheme)
-		if isDirectory {
-			s.archive.Store = store.NewLimitedDirectory(cfg.Backup.To, s.disk.BackupSpare)
-		}
-		s.uploader = backup.New(backup.Config{Self: self, Interval: cfg.Backup.Interval, Keep: cfg.Backup.Keep,
-			StoreID: store.ID(cfg.Backup), IsDirectory: isDirectory,
-			BytesPerSecond: int64(cfg.Backup.BytesPerSecond), Reports: m.BackupReports, Logger: n.log.Named("backup")}, s.archive, s.live)
+		s.openBackup()
 	}
 	s.Restorer, err = restore.New(restore.Config{Self: self, DataDir: cfg.DataDir, Archive: s.archive, Target: s.restoreTarget, Adopter: n.parts.Adopter,
 		Segments: n.replicas.segments, Broker: n.broker, Access: restoredAccess{n.parts.Requests, n}, FreeSpace: s.freeSpace, HasFullReplica: m.HasCompleteReplica,
-		ReserveSpace: n.admitRestored, Gate: n.throttle.Writes, Logger: n.log.Named("restore")})
+		InUse: restoredInUse{n.parts.Requests, s}, ReserveSpace: n.admitRestored, Gate: n.throttle.Writes, Logger: n.log.Named("restore")})
 	return s, err
+}
+
+// openBackup never fails, because clients must be served without the backup. The uploader then reports the cause.
+func (s *safeguards) openBackup() {
+	cfg := s.n.cfg.Backup
+	log := s.n.log.Named("backup")
+	isDirectory := !strings.HasPrefix(cfg.To, configs.S3Scheme)
+
+	err := s.n.cfg.ValidateBackup()
+	if err == nil {
+		s.archive, err = archive.New(cfg)
+	}
+	if err != nil {
+		err = fmt.Errorf("%w; correct that and restart the node, or run sudo lockstep backup enable", s.n.cfg.Redact(err))
+		log.Error("the backup is not running", "error", err)
+		s.archive = archive.Unusable(err)
+		cfg = configs.Default().Backup
+	} else if isDirectory {
+		s.archive.Store = store.NewLimitedDirectory(cfg.To, s.disk.BackupSpare)
+	}
+
+	s.uploader = backup.New(backup.Config{Self: s.n.cfg.Node.ID, Interval: cfg.Interval, Keep: cfg.Keep, StoreID: store.ID(s.n.cfg.Backup),
+		IsDirectory: isDirectory, Exclude: cfg.Exclude, BytesPerSecond: int64(cfg.BytesPerSecond), Reports: s.n.parts.Monitor.BackupReports,
+		Logger: log}, s.archive, s.live)
 }
 
 func (s *safeguards) addTo(stack *lifecycle.Stack) {
@@ -152,7 +167,7 @@ func (s *safeguards) hasStore() error {
 	if ids := slices.Sorted(maps.Keys(s.n.parts.Monitor.BackupReports())); len(ids) > 0 {
 		return fmt.Errorf("node %d has no backup.to: run the command at node %d, or name that node with --admin", s.n.cfg.Node.ID, ids[0])
 	}
-	return errors.New("no node that is up has backup.to: see docs/operating/backup.md")
+	return errors.New("no node that is up has backup.to: sudo lockstep backup enable turns the backup on")
 }
 
 // List describes the backup store.
@@ -169,6 +184,24 @@ func (s *safeguards) Plan(ctx context.Context, o restore.Request) (*restore.Plan
 		return nil, err
 	}
 	return s.Restorer.Plan(ctx, o)
+}
+
+// restoredInUse implements restore.InUse.
+type restoredInUse struct {
+	*requests.Requests
+	s *safeguards
+}
+
+func (u restoredInUse) MayDeleteTopics(ctx context.Context) (bool, error) {
+	return u.s.n.topics.MayDeleteTopics(ctx)
+}
+
+func (u restoredInUse) TakePoint(ctx context.Context, topic string) (string, error) {
+	if u.s.n.cfg.Backup.Excludes(topic) {
+		return "", errors.New("backup.exclude leaves it out")
+	}
+	taken, err := u.s.Now(ctx, false)
+	return taken.Point, err
 }
 
 // restoredAccess implements restore.Access.

@@ -23,8 +23,8 @@ func Check(cfg configs.Config) (warnings []string, err error) {
 		raftErr = raftnode.CheckDataDir(raftCfg)
 	}
 	filesErr := checkOtherFiles(cfg, certs)
-	if !cfg.Node.Witness { // a node starts without the credentials, and reports that its backup fails
-		filesErr = errors.Join(filesErr, store.CheckCredentialsFile(cfg.Backup))
+	if !cfg.Node.Witness { // a node starts without these files, and reports that its backup fails
+		filesErr = errors.Join(filesErr, checkBackupKey(cfg.Backup), store.CheckCredentialsFile(cfg.Backup))
 	}
 	warnings, expired := certs.expiry()
 
@@ -53,7 +53,7 @@ func checkOtherFiles(cfg configs.Config, certs certificates) error {
 	if cfg.Node.Witness {
 		return errors.Join(tokenErr, adminErr)
 	}
-	return errors.Join(tokenErr, adminErr, checkKafkaFiles(cfg, certs), checkBackupKey(cfg.Backup))
+	return errors.Join(tokenErr, adminErr, checkKafkaFiles(cfg, certs))
 }
 
 // checkKafkaFiles reads the files for the connections with clients and with the broker.

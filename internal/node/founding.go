@@ -46,9 +46,15 @@ func (c brokerCheck) Objection(ctx context.Context, silentPeers bool) (string, e
 	default:
 		return "", nil
 	}
-	return fmt.Sprintf("this node has no state, and %s: it may have lost its data_dir, and it will not bootstrap a "+
-		"second cluster"+advice.Next+
+	state := fmt.Sprintf("this node has no state, and %s: it may have lost its data_dir, and it will not bootstrap a second cluster", sign)
+	if len(c.cfg.Raft.Peers) <= 1 {
+		return state + advice.Next + fmt.Sprintf("if data_dir is wrong or not mounted, correct that. If this is the cluster's only machine, "+
+			"`sudo lockstep leave --keep-this-broker --force` gives the broker its clients back, with its records and offsets; "+
+			"to start a new cluster on it instead, create the empty file %s. If other nodes have its cluster, list them in raft.peers, "+
+			"start them, and run `lockstep members replace %d` on one of them", file, c.cfg.Node.ID), nil
+	}
+	return state + advice.Next + fmt.Sprintf(
 		"if data_dir is wrong or not mounted, correct that. If other nodes have its cluster, list them in raft.peers, start them, and "+
-		"run `lockstep members replace %d` on one of them. If no node has state, create the empty file %s "+
-		"on this node", sign, c.cfg.Node.ID, file), nil
+			"run `lockstep members replace %d` on one of them. If no node has state, create the empty file %s "+
+			"on this node", c.cfg.Node.ID, file), nil
 }

@@ -3,6 +3,7 @@
 //
 //   - setup is lockstep init, with kafkaconf, container, relay, kubemove and whereis.
 //   - migrate implements the command of that name and leave --keep-this-broker, and fillers implements leave --log-dir.
+//   - backupsetup implements backup enable. nodeunit asks systemd about the node, and yamlfile edits its configuration.
 //   - cutoff drops the packets of a broker's clients for the migration.
 //   - doctor and verify implement the commands of the same name, and roster implements members set.
 //   - kafkaclient is the ordinary Kafka client of doctor, migrate and the demo.

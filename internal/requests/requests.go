@@ -128,6 +128,7 @@ func New(cfg Config, n *raftnode.Node, a Applier, v View, topics TopicChecker) *
 	n.Handle(transport.MethodReadIndex, rq.handleReadIndex)
 	n.Handle(transport.MethodAccessRevision, rq.handleAccessRevision)
 	visibleCall.Handle(n, rq.handleVisible)
+	removeMembersCall.Handle(n, rq.removeMembersHere)
 	return rq
 }
 

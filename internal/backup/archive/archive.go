@@ -48,6 +48,29 @@ func New(cfg configs.Backup) (*Archive, error) {
 	return a, nil
 }
 
+// Unusable returns an archive whose settings or key cannot be used. Every call of its store fails with the cause, so nothing is
+// ever written without the key.
+func Unusable(cause error) *Archive { return &Archive{Store: unusableStore{cause}} }
+
+type unusableStore struct{ cause error }
+
+func (s unusableStore) Put(context.Context, string, []byte) error { return s.cause }
+func (s unusableStore) Delete(context.Context, string) error      { return s.cause }
+
+func (s unusableStore) Get(context.Context, string, int64, int64) ([]byte, error) {
+	return nil, s.cause
+}
+
+func (s unusableStore) List(context.Context, string, func(string, int64)) error { return s.cause }
+
+// KeyID identifies the encryption key. It is empty if the key is unknown.
+func (a *Archive) KeyID() string {
+	if _, unusable := a.Store.(unusableStore); unusable {
+		return ""
+	}
+	return a.Keys.ID()
+}
+
 // IsPermanent reports whether an object is missing, damaged or cannot be decrypted. Other errors are worth a retry.
 func IsPermanent(err error) bool {
 	return format.IsPermanent(err) || errors.Is(err, store.ErrNotFound) || errors.Is(err, store.ErrUnreadable)

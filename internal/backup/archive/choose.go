@@ -22,6 +22,10 @@ type Selector struct {
 	// Incomplete takes the newest point even if some topics are not fully stored in it.
 	Incomplete bool
 	AcceptGaps bool
+	// InUse makes the default of At the last point before that topic lost records.
+	InUse InUse
+	// Repeated means that At does not come from the operator, but from a restore that was not finished.
+	Repeated bool
 }
 
 // Choice is the restore point that Choose has selected.
@@ -84,6 +88,9 @@ func (a *Archive) chooseForTopic(ctx context.Context, c *Choice, generations []*
 	if err != nil {
 		return err
 	}
+	if w.InUse.Topic != 0 && w.At.IsZero() && generations[0].ClusterFolder == w.DefaultFolder {
+		return a.chooseBeforeLoss(ctx, c, h, w)
+	}
 	incarnations := slices.DeleteFunc(slices.Clone(h.Incarnations), func(l *Incarnation) bool { return l.Points == 0 })
 	switch {
 	case len(incarnations) == 0 && h.damage != nil:
@@ -91,6 +98,8 @@ func (a *Archive) chooseForTopic(ctx context.Context, c *Choice, generations []*
 	case len(incarnations) == 0 && len(h.Incarnations) > 0:
 		return fmt.Errorf("no point%s has all partitions of topic %q: lockstep backup list --topic shows its points",
 			describeTimeLimit(w.At), w.Topic)
+	case len(incarnations) == 0 && h.wasExcluded:
+		return fmt.Errorf("no point%s has topic %q, because backup.exclude has left it out", describeTimeLimit(w.At), w.Topic)
 	case len(incarnations) == 0:
 		return fmt.Errorf("no point%s has a topic %q; %s", describeTimeLimit(w.At), w.Topic, describeExtent(generations))
 	case len(h.Incarnations) > 1 && w.At.IsZero(): // the newest may be an empty topic that a client recreated, so do not guess
@@ -108,8 +117,23 @@ func (a *Archive) chooseForTopic(ctx context.Context, c *Choice, generations []*
 		c.Warnings = append(c.Warnings, fmt.Sprintf("newer points, up to %s, are skipped, because they are missing "+
 			"part of topic %s", FormatTime(newest.lastSeenAt), w.Topic))
 	}
+	if h.wasExcluded {
+		c.Warnings = append(c.Warnings, fmt.Sprintf("backup.exclude has left out topic %s at times, so check the time of the point", w.Topic))
+	}
 	c.TopicID = l.Topic
 	return a.setPoint(ctx, c, l.lastPoint, w, h.usedHeaderCopy)
+}
+
+func (a *Archive) chooseBeforeLoss(ctx context.Context, c *Choice, h *History, w Selector) error {
+	point, topic, err := h.beforeLoss(w.Topic, w.InUse)
+	if err != nil {
+		return err
+	}
+	if h.damage != nil {
+		c.Warnings = append(c.Warnings, fmt.Sprintf("later points may have more of the topic, but cannot be read: %v", h.damage))
+	}
+	c.TopicID = topic
+	return a.setPoint(ctx, c, point, w, h.usedHeaderCopy)
 }
 
 // chooseForAll selects the newest complete point. With w.Incomplete, it selects a later incomplete point if that has newer data.
@@ -209,6 +233,7 @@ func (c *Choice) warnOfNewerPoints(l *Listing, w Selector) {
 		case folder != chosen.Generation.ClusterFolder:
 			c.Warnings = append(c.Warnings, fmt.Sprintf("the backup of %s has newer points, up to %s: --cluster takes it",
 				folder, FormatTime(t.Time())))
+		case w.Repeated:
 		case w.Branch != "" || !w.At.IsZero() && t.Time().After(w.At):
 			c.Warnings = append(c.Warnings, fmt.Sprintf("newer points, up to %s, are skipped, as you asked", FormatTime(t.Time())))
 		}

@@ -169,7 +169,7 @@ func (s *topicScan) markDeleted(chosen *format.State) {
 		_, exists := chosen.Topics[id]
 		end, nameExists := ends[l.name]
 		restored := nameExists && end >= l.offsets
-		l.deleted = !exists && !restored
+		l.deleted = !exists && !restored && !chosen.Excluded[l.name]
 	}
 }
 

@@ -30,6 +30,7 @@ type Incarnation struct {
 
 	lastPoint  tip       // the point at Last
 	lastSeenAt time.Time // the time of the last point that lists the topic, even if not fully stored
+	losses     losses
 }
 
 // History describes all topics that have had one name in the backup.
@@ -39,6 +40,7 @@ type History struct {
 	// Damage is the read error because of which later points are unknown.
 	Damage string `json:"damage,omitempty"`
 
+	wasExcluded    bool // backup.exclude has left out a topic of the name
 	damage         error
 	damagedAt      time.Time // the time of the newest point that the damage makes unreadable
 	usedHeaderCopy bool      // a header was unreadable, and its copy in the next point was used
@@ -51,6 +53,9 @@ type observation struct {
 	id          uint64        // 0: no topic has the name
 	topic       *format.Topic // shared by the points that do not change it
 	fullyStored bool
+	excluded    bool  // a topic has the name, and backup.exclude leaves it out
+	starts      int64 // the sum of the topic's log start offsets
+	retention   retention
 }
 
 // History follows a topic name through a cluster's points up to the time at (zero: all). With acrossGaps it skips lost headers.
@@ -113,6 +118,9 @@ func (w *historyScan) scanBranch(ctx context.Context, t tip) error {
 		}
 		if w.h.usedHeaderCopy = w.h.usedHeaderCopy || o.ReadErr != nil; !w.seen[o.Name.ID] {
 			s.tip, s.order, s.fullyStored = tip{t.generation, chain[n]}, o.Name.TimeMs, state.FullyStored(s.id)
+			s.excluded = state.Excluded[w.name]
+			s.starts = sumOfStartOffsets(state, s.id)
+			s.retention = retentionOf(s.topic, state.Cluster.Defaults)
 			w.seen[o.Name.ID], w.observations = true, append(w.observations, s)
 		}
 	}
@@ -141,9 +149,12 @@ func (h *History) add(previous, s observation) {
 	addEvent := func(id uint64, what string) {
 		h.Events = append(h.Events, Event{s.Time(), h.incarnation(id).Last, id, what})
 	}
-	if previous.id != 0 && s.id != previous.id {
+	if previous.id != 0 && s.excluded {
+		addEvent(previous.id, "left out by backup.exclude")
+	} else if previous.id != 0 && s.id != previous.id {
 		addEvent(previous.id, "deleted")
 	}
+	h.wasExcluded = h.wasExcluded || s.excluded
 	switch {
 	case s.id == 0:
 		return
@@ -155,6 +166,7 @@ func (h *History) add(previous, s observation) {
 		addEvent(s.id, fmt.Sprintf("has %d partitions", s.topic.Partitions))
 	}
 	l := h.incarnation(s.id)
+	l.losses.note(previous, s, l.lastPoint)
 	if l.lastSeenAt = s.Time(); !s.fullyStored {
 		return
 	}

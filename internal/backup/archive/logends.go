@@ -25,7 +25,7 @@ type TopicLogs struct {
 	Partitions []PartitionLog
 
 	LastSeen time.Time // the last point that has the topic
-	// GoneBy is the first point after LastSeen. If the topic was never deleted, it is LastPoint.
+	// GoneBy is the first point after LastSeen. If the topic was never deleted, or was left out of the backup, it is LastPoint.
 	GoneBy    time.Time
 	LastPoint time.Time // the last readable point of the folder
 }
@@ -55,7 +55,7 @@ func (a *Archive) Logs(ctx context.Context, c *Choice, names []string, ownFolder
 		generations, _ := c.listing.GenerationsOf(folder, "") // cannot fail: the folder is from this listing
 		newest, _ := latest(generations, time.Time{}, false)
 		s := &logScan{a: a, folder: folder, byName: byName, sinceMs: min(chosen.TimeMs, newest.TimeMs) - rateHistory.Milliseconds(),
-			seen: make(map[uint64]bool)}
+			seen: make(map[uint64]bool), excluded: make(map[string]bool)}
 		for _, t := range tipsOf(generations, time.Time{}, false) {
 			if err := s.scanBranch(ctx, t); err != nil {
 				return nil, err
@@ -75,6 +75,8 @@ type logScan struct {
 	byName map[string][]*TopicLogs // it has a key for each wanted name
 	seen   map[uint64]bool         // points, by id
 	times  []time.Time             // of the readable points
+
+	excluded map[string]bool // the names that backup.exclude has left out at any point
 }
 
 // scanBranch reads the recent points up to t, except those that were already read as part of another branch.
@@ -87,6 +89,9 @@ func (s *logScan) scanBranch(ctx context.Context, t tip) error {
 			return err
 		}
 		b.apply(o)
+		for _, e := range o.Excluded.Set {
+			s.excluded[e.Key] = true
+		}
 		s.seen[o.Name.ID] = true
 		s.times = append(s.times, o.Name.Time())
 	}
@@ -113,7 +118,7 @@ func (s *logScan) topic(id uint64, name string) *TopicLogs {
 
 func (s *logScan) dateDeletions() {
 	slices.SortFunc(s.times, time.Time.Compare)
-	for _, all := range s.byName {
+	for name, all := range s.byName {
 		for _, l := range all {
 			if l.Folder != s.folder {
 				continue
@@ -121,6 +126,9 @@ func (s *logScan) dateDeletions() {
 			next, _ := slices.BinarySearchFunc(s.times, l.LastSeen.Add(time.Millisecond), time.Time.Compare)
 			l.GoneBy = s.times[min(next, len(s.times)-1)]
 			l.LastPoint = s.times[len(s.times)-1]
+			if s.excluded[name] {
+				l.GoneBy = l.LastPoint
+			}
 		}
 	}
 }

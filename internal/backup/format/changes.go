@@ -19,6 +19,7 @@ type Changes struct {
 
 	ShareOffsets Edits[GroupTP, int64]           `json:"queues,omitzero"`
 	GroupConfigs Edits[Bytes, map[string]string] `json:"group_configs,omitzero"`
+	Excluded     Edits[string, bool]             `json:"excluded,omitzero"`
 }
 
 // Edits are the changes of one map.
@@ -38,7 +39,8 @@ func (s *State) ChangesSince(old *State) Changes {
 	c := Changes{Topics: edits(old.Topics, s.Topics, Topic.equal), Partitions: edits(old.Partitions, s.Partitions, same),
 		UncommittedTxns: edits(old.UncommittedTxns, s.UncommittedTxns, same), Offsets: edits(old.Offsets, s.Offsets, same),
 		ACLs: edits(old.ACLs, s.ACLs, same), Quotas: edits(old.Quotas, s.Quotas, same), Users: edits(old.Users, s.Users, same),
-		ShareOffsets: edits(old.ShareOffsets, s.ShareOffsets, same), GroupConfigs: edits(old.GroupConfigs, s.GroupConfigs, maps.Equal)}
+		ShareOffsets: edits(old.ShareOffsets, s.ShareOffsets, same), GroupConfigs: edits(old.GroupConfigs, s.GroupConfigs, maps.Equal),
+		Excluded: edits(old.Excluded, s.Excluded, same)}
 	if !s.Cluster.equal(old.Cluster) {
 		c.Cluster = new(s.Cluster)
 	}
@@ -73,7 +75,7 @@ func (e Edits[K, V]) count() int { return len(e.Set) + len(e.Deleted) }
 
 func (c *Changes) IsEmpty() bool {
 	return c.Cluster == nil && c.Topics.count()+c.Partitions.count()+c.UncommittedTxns.count()+c.Offsets.count()+c.ACLs.count()+c.Quotas.count()+c.Users.count()+
-		c.ShareOffsets.count()+c.GroupConfigs.count() == 0
+		c.ShareOffsets.count()+c.GroupConfigs.count()+c.Excluded.count() == 0
 }
 
 // Apply advances the state by the next object's changes.
@@ -94,6 +96,7 @@ func (s *State) Apply(o *Object) {
 	c.Users.apply(&s.Users)
 	c.ShareOffsets.apply(&s.ShareOffsets)
 	c.GroupConfigs.apply(&s.GroupConfigs)
+	c.Excluded.apply(&s.Excluded)
 }
 
 func (e Edits[K, V]) apply(m *map[K]V) {

@@ -27,7 +27,8 @@ func everything() *State {
 		Quotas:          map[kafkawire.Quota]float64{{UserIs: 2, User: "a", Key: "producer_byte_rate"}: 1.5},
 		Users:           map[kafkawire.User]Bytes{{Name: "a", Mechanism: 1}: "\x01\x80"},
 		ShareOffsets:    map[GroupTP]int64{{"s", at}: 4},
-		GroupConfigs:    map[Bytes]map[string]string{"s": {"share.delivery.count.limit": "7"}}}
+		GroupConfigs:    map[Bytes]map[string]string{"s": {"share.delivery.count.limit": "7"}},
+		Excluded:        map[string]bool{"logs": true}}
 }
 
 func open(name Name, keys Keys, data []byte) (*Object, error) {
@@ -45,7 +46,8 @@ func TestHeaderOfVersion1(t *testing.T) {
 		`"quotas":{"set":[{"key":{"user_is":2,"user":"a","key":"producer_byte_rate"},"value":1.5}]},` +
 		`"users":{"set":[{"key":{"name":"a","mechanism":1},"value":"AYA="}]},` +
 		`"queues":{"set":[{"key":{"group":"cw==","topic":3,"partition":1},"value":4}]},` +
-		`"group_configs":{"set":[{"key":"cw==","value":{"share.delivery.count.limit":"7"}}]}}`
+		`"group_configs":{"set":[{"key":"cw==","value":{"share.delivery.count.limit":"7"}}]},` +
+		`"excluded":{"set":[{"key":"logs","value":true}]}}`
 	o, err := open(testName, nil, plainObject([]byte(want), nil))
 	if err != nil {
 		t.Fatal(err)

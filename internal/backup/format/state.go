@@ -22,6 +22,9 @@ type State struct {
 
 	ShareOffsets map[GroupTP]int64 // start offsets of share groups; -1: not decided yet
 	GroupConfigs map[Bytes]map[string]string
+
+	// Excluded are the names of the topics that exist, and that backup.exclude leaves out. Releases before 1.6.0 had none.
+	Excluded map[string]bool
 }
 
 // Cluster is the cluster-wide metadata.

@@ -113,7 +113,7 @@ func (l *lastRecords) indexingLog(keys *int) *Log {
 
 // findLastRecords finds each key's last record in the topics that have Compact set. It reads from the log start offset even if
 // part of a topic is already restored, so that every attempt chooses the same records.
-func findLastRecords(ctx context.Context, a *archive.Archive, chain []archive.Point, s *format.State, topics []Topic) (map[format.TP]*lastRecords, error) {
+func findLastRecords(ctx context.Context, a *archive.Archive, sources []archive.Source, s *format.State, topics []Topic) (map[format.TP]*lastRecords, error) {
 	last, logs, keys := make(map[format.TP]*lastRecords), make(map[format.TP]*Log), 0
 	for _, t := range topics {
 		for n := int32(0); t.Compact && n < t.Partitions; n++ {
@@ -125,11 +125,11 @@ func findLastRecords(ctx context.Context, a *archive.Archive, chain []archive.Po
 	if len(logs) == 0 {
 		return last, nil
 	}
-	return last, Replay(ctx, a, chain, s, logs, func(int64) {})
+	return last, Replay(ctx, a, sources, s, logs, func(int64) {})
 }
 
 // planCompaction sets Compact on the topics that --compact applies to, and estimates their size after compaction.
-func (p *Plan) planCompaction(ctx context.Context, a *archive.Archive, chain []archive.Point, s *format.State, target Target) error {
+func (p *Plan) planCompaction(ctx context.Context, a *archive.Archive, sources []archive.Source, s *format.State, target Target) error {
 	for i := range p.Topics {
 		t := &p.Topics[i]
 		compacted := strings.Contains(cmp.Or(t.Config[kafkaconfig.CleanupPolicy], target.Defaults[kafkaconfig.CleanupPolicy]), "compact")
@@ -137,7 +137,7 @@ func (p *Plan) planCompaction(ctx context.Context, a *archive.Archive, chain []a
 			p.CompactableBytes += t.Bytes
 		}
 	}
-	last, err := findLastRecords(ctx, a, chain, s, p.Topics)
+	last, err := findLastRecords(ctx, a, sources, s, p.Topics)
 	if err != nil {
 		return err
 	}

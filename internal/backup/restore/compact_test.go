@@ -46,7 +46,7 @@ func TestCompactKeepsTheLastRecords(t *testing.T) {
 	}
 	replay := func(l *Log) {
 		for _, section := range sections {
-			if err := l.appendSection(section, s); err != nil {
+			if err := l.appendSection(section, runOf(s)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -77,7 +77,7 @@ func TestCompactKeepsTheLastRecords(t *testing.T) {
 		delete(want, from)
 	}
 	keys = maxKeys
-	if err := new(lastRecords).indexingLog(&keys).appendSection(sections[0], s); !errors.Is(err, errTooManyKeys) {
+	if err := new(lastRecords).indexingLog(&keys).appendSection(sections[0], runOf(s)); !errors.Is(err, errTooManyKeys) {
 		t.Errorf("beyond the limit: %v", err)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/copytime"
@@ -28,6 +29,8 @@ var ErrTooLarge = errors.New("the restore does not fit: delete a topic, lower a 
 // Refusal returns the reason why the plan cannot be executed, or nil if it can.
 func (p *Plan) Refusal() error {
 	switch {
+	case p.AlreadyRestored:
+		return nil
 	case p.empty():
 		return errEmpty
 	case p.Exposure != "":
@@ -85,12 +88,12 @@ func (t *Topic) setFillerEstimates(s *format.State) {
 	}
 }
 
-// readsPerTopic returns how many times each topic's frames in an object are read to write segment files; see maxOpenLogs.
-func readsPerTopic(o *format.Object, s *format.State) map[uint64]int64 {
+// readsPerTopic returns how many times each stored topic's frames in an object are read to write segment files; see maxOpenLogs.
+func readsPerTopic(o *format.Object, src archive.Source) map[uint64]int64 {
 	reads, counted := make(map[uint64]int64), make(map[format.TP]bool)
 	for _, e := range o.Partitions.Set {
-		now, chunk := s.Partitions[e.Key], format.TP{Topic: e.Key.Topic, Partition: e.Key.Partition / maxOpenLogs}
-		if e.Value.Run == now.Run && e.Value.StoredEnd > now.Start && !counted[chunk] {
+		chunk := format.TP{Topic: e.Key.Topic, Partition: e.Key.Partition / maxOpenLogs}
+		if run, wanted := src.Run(e.Key, e.Value.Run); wanted && e.Value.StoredEnd > run.Start && !counted[chunk] {
 			counted[chunk] = true
 			reads[chunk.Topic]++
 		}

@@ -25,6 +25,9 @@
 // directories, but a restore waits as soon as one of them reaches disk.reserve. A topic is not served until the other brokers
 // have room for it.
 //
+// A topic that is in use is paused, stored, deleted and written again, with its old records in front (inuse.go, takeover.go and
+// merge.go).
+//
 // # Crashes
 //
 // The plan is written to the file restore in data_dir, with a checksum, and a starting node reads it before it responds to any

@@ -174,7 +174,7 @@ func TestPlanCountsSmallBatches(t *testing.T) {
 	}
 
 	s := newTestNode(t, log)
-	if err := s.plan.measure(t.Context(), s.cfg.Archive, s.chain, s.state, Target{}); err != nil {
+	if err := s.plan.measure(t.Context(), s.cfg.Archive, s.sources, Target{}); err != nil {
 		t.Fatal(err)
 	}
 	if got := s.plan.Topics[0].Batches; got < batches-1 || got > batches {

@@ -159,7 +159,8 @@ func (s *testNode) backUp(log backedUp) {
 	}
 
 	topic.setFillerEstimates(s.state)
-	s.chain, s.plan = []archive.Point{{Name: name, Size: int64(len(object))}}, &Plan{ID: "1", Topics: []Topic{topic}}
+	s.sources = []archive.Source{archive.SourceOf([]archive.Point{{Name: name, Size: int64(len(object))}}, s.state)}
+	s.plan = &Plan{ID: "1", Topics: []Topic{topic}}
 }
 
 // restart forgets what is only in the node's memory.

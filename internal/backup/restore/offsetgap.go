@@ -90,6 +90,10 @@ func (p *Plan) planOffsetGaps(ctx context.Context, a *archive.Archive, chosen *a
 		return nil
 	}
 
+	if p.Merge.continuesTopic() { // no offset is lost
+		return nil
+	}
+
 	logs, err := a.Logs(ctx, chosen, p.names(), target.Folder)
 	if err != nil {
 		return err
@@ -97,7 +101,7 @@ func (p *Plan) planOffsetGaps(ctx context.Context, a *archive.Archive, chosen *a
 	point := chosen.Chain[len(chosen.Chain)-1].Name
 	for i := range p.Topics {
 		t := &p.Topics[i]
-		h := nameHistory{topic: t, point: point, logs: logs[t.Name], target: target, lostAt: p.Request.LostAt}
+		h := nameHistory{topic: t, point: point, logs: logs[t.Name], target: target, lostAt: p.Request.LostAt, merge: p.Merge}
 		h.renamed = t.Name != chosen.State.Topics[t.ID].Name
 		if err := h.checkLostAt(); err != nil {
 			return err
@@ -153,6 +157,7 @@ type nameHistory struct {
 	lostAt time.Time // see Request
 	// renamed means that the topic gets another name than it had. It then continues none of that name's topics, and all of them count.
 	renamed bool
+	merge   *Merge // its later topics do not count, because their records move above the gap
 }
 
 func (h nameHistory) checkLostAt() error {
@@ -239,6 +244,9 @@ func (h nameHistory) laterTopics() (all [][]oldEnd) {
 func (h nameHistory) isLater(folder string, topic uint64, lastSeen time.Time) bool {
 	if h.renamed {
 		return true
+	}
+	if folder == h.target.Folder && h.merge.appends(topic) {
+		return false
 	}
 	if folder == h.point.Generation.ClusterFolder {
 		return topic >= h.topic.ID

@@ -63,7 +63,7 @@ func (a lastAdoption) AdoptRestored(_ context.Context, t adopt.Restored) error {
 
 func (s *testNode) adopted() (restored adopt.Restored) {
 	s.t.Helper()
-	s.plan.Point = s.chain[0].String()
+	s.plan.Point = s.sources[0].Chain[0].String()
 	s.cfg.Adopter = lastAdoption{s.cfg.Adopter, &restored}
 	if err := s.adopt(s.t.Context(), s.plan.Topics[0]); err != nil {
 		s.t.Fatal(err)

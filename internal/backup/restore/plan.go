@@ -38,6 +38,13 @@ type Plan struct {
 	// Gaps are the unreadable objects that the operator accepted, or that the restore does not need.
 	Gaps []archive.Gap `json:"gaps,omitempty"`
 
+	// Merge is set if records that were written after the restore point stay in the topic.
+	Merge *Merge `json:"merge,omitempty"`
+	// AlreadyRestored means that there is nothing to do, because an earlier restore of the topic has finished.
+	AlreadyRestored bool `json:"already_restored,omitempty"`
+	// Excluded are the topics that backup.exclude has left out of the point. Only a plan for all topics has them.
+	Excluded []string `json:"excluded_topics,omitempty"`
+
 	Cost
 	OffsetGap GapSummary `json:"offset_gap,omitzero"`
 	// Exposure, if set, is why the plan is refused: the topics would lose the protection of their ACLs.
@@ -101,6 +108,24 @@ func (t Topic) tp(partition int32) format.TP {
 
 func (p *Plan) names() []string { return namesOf(p.Topics) }
 
+// freeNames returns the names that no topic may have when the restore begins.
+func (p *Plan) freeNames() []string {
+	if p.Merge != nil && p.Merge.InUse != 0 {
+		return nil
+	}
+	return p.names()
+}
+
+// clone copies the parts of a plan that a running restore changes.
+func (p *Plan) clone() *Plan {
+	c := *p
+	c.Topics = slices.Clone(p.Topics)
+	if p.Merge != nil {
+		c.Merge = new(*p.Merge)
+	}
+	return &c
+}
+
 var errEmpty = errors.New("there is nothing to restore: the restore point has no complete topic, and no access rule that is missing from " +
 	"the cluster; --at takes an earlier point, and lockstep backup list --topic NAME shows when a topic was deleted")
 
@@ -150,12 +175,15 @@ type Target struct {
 
 	FinalEnds     []fsm.FinalEnds         // of the topics that the cluster has deleted
 	adoptedTopics map[string]adoptedTopic // by topic name
+	name          nameState               // of the one topic that is restored under its own name
 }
 
 // MakePlan plans a restore from the store's contents. It changes nothing.
 func MakePlan(ctx context.Context, a *archive.Archive, req Request, target Target) (*Plan, *format.State, error) {
-	chosen, err := choosePoint(ctx, a, req, target.Folder)
-	if err != nil {
+	chosen, err := choosePoint(ctx, a, req, target)
+	if errors.Is(err, errAlreadyRestored) {
+		return alreadyRestored(req, target.name.live), new(format.State), nil
+	} else if err != nil {
 		return nil, nil, err
 	}
 	chain, state, id := chosen.Chain, chosen.State, chosen.TopicID
@@ -166,6 +194,7 @@ func MakePlan(ctx context.Context, a *archive.Archive, req Request, target Targe
 	ids := []uint64{id}
 	if req.Topic == "" {
 		ids, p.ACLs, p.Quotas = slices.Sorted(maps.Keys(state.Topics)), len(state.ACLs), len(state.Quotas)
+		p.Excluded = slices.Sorted(maps.Keys(state.Excluded))
 		if !req.WithoutUsers {
 			p.Users = len(state.Users)
 		}
@@ -174,22 +203,29 @@ func MakePlan(ctx context.Context, a *archive.Archive, req Request, target Targe
 		}
 	}
 	p.addTopics(state, ids, target.Defaults)
+	p.Merge = newMerge(p.Point, id, target)
 	if err := p.planOffsetGaps(ctx, a, chosen, target); err != nil {
 		return nil, nil, err
 	}
-	if err := p.noteFirstNewOffsets(state); err != nil {
+	c := &contents{sources: []archive.Source{archive.SourceOf(chain, state)}, state: state}
+	if p.Merge != nil {
+		if c, err = p.planMerge(ctx, a, chain, state, target); err != nil {
+			return nil, nil, err
+		}
+	}
+	if err := p.noteFirstNewOffsets(c.state); err != nil {
 		return nil, nil, err
 	}
 	p.pinCompaction(target)
-	if err := p.measure(ctx, a, chain, state, target); err != nil {
+	if err := p.measure(ctx, a, c.sources, target); err != nil {
 		return nil, nil, err
 	}
-	if err := p.planCompaction(ctx, a, chain, state, target); err != nil {
+	if err := p.planCompaction(ctx, a, c.sources, c.state, target); err != nil {
 		return nil, nil, err
 	}
-	p.estimateCost(state, target)
+	p.estimateCost(c.state, target)
 	p.addWarnings(target)
-	return p, state, nil
+	return p, c.state, nil
 }
 
 func (p *Plan) needsEmptyCluster() bool {
@@ -261,38 +297,46 @@ func (p *Plan) pinCompaction(target Target) {
 }
 
 // measure estimates each topic's total and already expired bytes from the objects' headers.
-func (p *Plan) measure(ctx context.Context, a *archive.Archive, chain []archive.Point, s *format.State, target Target) error {
+func (p *Plan) measure(ctx context.Context, a *archive.Archive, sources []archive.Source, target Target) error {
 	topics := make(map[uint64]*Topic)
 	for i := range p.Topics {
 		topics[p.Topics[i].ID] = &p.Topics[i]
 	}
 
-	samples, point := make(map[*Topic]sample), -1
-	for o, err := range a.Headers(ctx, chain) {
-		point++
-		if err != nil {
-			return fmt.Errorf("%w; lockstep backup verify says which points are left, and --at takes one", err)
-		}
-		needed := neededTopics(o, s, func(at format.TP) int64 { return s.Partitions[at].Start })
-		reads := readsPerTopic(o, s)
-		for i, f := range o.Frames {
-			t := topics[f.Topic]
-			if t == nil || !needed[f.Topic] {
-				continue
+	samples := make(map[*Topic]sample)
+	for _, src := range sources {
+		point := -1
+		for o, err := range a.Headers(ctx, src.Chain) {
+			point++
+			if err != nil {
+				return fmt.Errorf("%w; lockstep backup verify says which points are left, and --at takes one", err)
 			}
-			t.Bytes, p.Bytes = t.Bytes+f.PlainBytes, p.Bytes+f.PlainBytes
-			t.RereadBytes += (reads[f.Topic] - 1) * f.PlainBytes
-			if f.PlainBytes > samples[t].bytes {
-				samples[t] = sample{chain[point], i, f.PlainBytes}
-			}
-			if ms := t.retention(kafkaconfig.RetentionMs, target); ms >= 0 && f.NewestMs > 0 && f.NewestMs < target.Now.UnixMilli()-ms {
-				t.ExpiredBytes += f.PlainBytes
+			reads := readsPerTopic(o, src)
+			for i, f := range o.Frames {
+				t := topics[src.TargetTopic(f.Topic)]
+				if t == nil || reads[f.Topic] == 0 {
+					continue
+				}
+				p.Bytes += f.PlainBytes
+				t.count(f, reads[f.Topic], target)
+				if f.PlainBytes > samples[t].bytes {
+					samples[t] = sample{src.Chain[point], i, f.PlainBytes}
+				}
 			}
 		}
 	}
 
 	estimateBatches(ctx, a, samples)
 	return nil
+}
+
+// count adds a frame that the restore reads so many times.
+func (t *Topic) count(f format.Frame, reads int64, target Target) {
+	t.Bytes += f.PlainBytes
+	t.RereadBytes += (reads - 1) * f.PlainBytes
+	if ms := t.retention(kafkaconfig.RetentionMs, target); ms >= 0 && f.NewestMs > 0 && f.NewestMs < target.Now.UnixMilli()-ms {
+		t.ExpiredBytes += f.PlainBytes
+	}
 }
 
 // retention returns the value of retention.ms or retention.bytes for the restored topic, or -1 if no such limit applies.

@@ -2,6 +2,7 @@ package restore
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
 	"maps"
 	"math"
@@ -31,52 +32,53 @@ type Log struct {
 	index func(base int64, records []kafkawire.Record) error
 }
 
-// neededTopics returns the topics for which an object has batches of the current format.Partition.Run at or above offset from.
-func neededTopics(o *format.Object, s *format.State, from func(format.TP) int64) map[uint64]bool {
-	needed := make(map[uint64]bool)
-	for _, e := range o.Partitions.Set {
-		if at, known := s.Partitions[e.Key]; known && e.Value.Run == at.Run && e.Value.StoredEnd > from(e.Key) {
-			needed[e.Key.Topic] = true
+// Replay appends the records of the sources to logs, and then adds their empty offsets. s has the logs' final start and end
+// offsets. It reports progress in bytes to onRead, possibly from several goroutines. A topic's bytes are reported only if logs has
+// its partition 0.
+func Replay(ctx context.Context, a *archive.Archive, sources []archive.Source, s *format.State, logs map[format.TP]*Log, onRead func(bytes int64)) error {
+	if err := fillAll(logs, func(at format.TP) int64 { return s.Partitions[at].Start }); err != nil {
+		return err
+	}
+	for _, src := range sources {
+		if err := replaySource(ctx, a, src, logs, onRead); err != nil {
+			return err
 		}
 	}
-	return needed
+	return fillAll(logs, func(at format.TP) int64 { return s.Partitions[at].End })
 }
 
-// Replay appends to logs up to the last restore point of chain, whose state is s, and then adds their empty offsets. It reports
-// progress in bytes to onRead, possibly from several goroutines. A topic's bytes are reported only if logs has its partition 0.
-func Replay(ctx context.Context, a *archive.Archive, chain []archive.Point, s *format.State, logs map[format.TP]*Log, onRead func(bytes int64)) error {
+func replaySource(ctx context.Context, a *archive.Archive, src archive.Source, logs map[format.TP]*Log, onRead func(bytes int64)) error {
 	resumeAt, hasLogs := make(map[format.TP]int64, len(logs)), make(map[uint64]bool)
 	for at, l := range logs {
-		resumeAt[at] = max(l.End, s.Partitions[at].Start)
+		resumeAt[at] = l.End
 		hasLogs[at.Topic] = true
 	}
 	reportProgress := func(f format.Frame) {
-		if l := logs[format.TP{Topic: f.Topic}]; l != nil && l.lastRecords == nil { // --compact counts written bytes instead
+		if l := logs[src.Target(format.TP{Topic: f.Topic})]; l != nil && l.lastRecords == nil { // --compact counts written bytes instead
 			onRead(f.PlainBytes)
 		}
 	}
 	newFilter := func(o *format.Object) func(uint64) bool {
-		inRestore := neededTopics(o, s, func(at format.TP) int64 { return s.Partitions[at].Start })
-		unwritten := neededTopics(o, s, func(at format.TP) int64 {
+		inRestore := src.NeededTopics(o, nil)
+		unwritten := src.NeededTopics(o, func(at format.TP) int64 {
 			if offset, hasLog := resumeAt[at]; hasLog {
 				return offset
 			}
 			return math.MaxInt64
 		})
 		for _, f := range o.Frames {
-			if hasLogs[f.Topic] && inRestore[f.Topic] && !unwritten[f.Topic] { // already written, or only for partitions that are not in logs
+			if hasLogs[src.TargetTopic(f.Topic)] && inRestore[f.Topic] && !unwritten[f.Topic] { // already written, or only for partitions that are not in logs
 				reportProgress(f)
 			}
 		}
-		return func(topic uint64) bool { return hasLogs[topic] && unwritten[topic] }
+		return func(topic uint64) bool { return unwritten[topic] }
 	}
-	if err := fillAll(logs, func(at format.TP) int64 { return s.Partitions[at].Start }); err != nil {
-		return err
-	}
-	for f, err := range a.Frames(ctx, chain, newFilter) {
+
+	for f, err := range a.Frames(ctx, src.Chain, newFilter) {
 		for i := 0; err == nil && i < len(f.Sections); i++ {
-			if section := f.Sections[i]; logs[section.TP] != nil {
-				err = logs[section.TP].appendSection(section, s)
+			section := f.Sections[i]
+			if run, wanted := src.Run(section.TP, section.Run); wanted && logs[src.Target(section.TP)] != nil {
+				err = logs[src.Target(section.TP)].appendSection(section, run)
 			}
 		}
 		if err != nil {
@@ -84,7 +86,7 @@ func Replay(ctx context.Context, a *archive.Archive, chain []archive.Point, s *f
 		}
 		reportProgress(f.Frame)
 	}
-	return fillAll(logs, func(at format.TP) int64 { return s.Partitions[at].End })
+	return nil
 }
 
 // fillAll pads the logs round-robin, so that the broker can write them in parallel.
@@ -105,19 +107,21 @@ func fillAll(logs map[format.TP]*Log, to func(format.TP) int64) error {
 	return nil
 }
 
-func (l *Log) appendSection(section format.Section, s *format.State) error {
-	part := s.Partitions[section.TP]
-	if section.Run != part.Run {
-		return nil
-	}
+func (l *Log) appendSection(section format.Section, run archive.Run) error {
 	d := partlog.Destination{LogAppendTime: l.LogAppendTime, Gaps: l.AllowGaps}
+	end := run.End + run.Shift
 	for _, b := range section.Batches {
-		it, from := partlog.Of(b), max(l.End, part.Start)
-		w := it.Writer()
-		if _, uncommitted := s.UncommittedTxns[format.Transaction{TP: section.TP, Producer: w.Producer, Turn: w.Turn}]; uncommitted || it.End() <= from || b.IsControl() {
+		w := partlog.Of(b).Writer()
+		if run.Omits(format.Transaction{TP: section.TP, Producer: w.Producer, Turn: w.Turn}, b.BaseOffset()) {
 			continue
 		}
-		if l.index == nil && it.Base >= from && it.End() <= part.End && l.lastRecords.keepsAll(it) {
+
+		binary.BigEndian.PutUint64(b, uint64(b.BaseOffset()+run.Shift)) // the checksum does not cover the base offset
+		it, from := partlog.Of(b), max(l.End, run.Start+run.Shift)
+		if it.End() <= from || it.Base >= end || b.IsControl() {
+			continue
+		}
+		if l.index == nil && it.Base >= from && it.End() <= end && l.lastRecords.keepsAll(it) {
 			if plain, ok := it.Flattened(noTopic, d); ok {
 				if err := l.put(plain); err != nil {
 					return err
@@ -125,7 +129,7 @@ func (l *Log) appendSection(section format.Section, s *format.State) error {
 				continue
 			}
 		}
-		err := it.Runs(from, part.End, d, func(base int64, records []kafkawire.Record) error { return l.putRecords(base, b.Codec(), records) })
+		err := it.Runs(from, end, d, func(base int64, records []kafkawire.Record) error { return l.putRecords(base, b.Codec(), records) })
 		if err != nil {
 			return fmt.Errorf("restore the records at offset %d: %w", it.Base, err)
 		}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"lockstep/fsm/partlog"
+	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
 	"lockstep/kafkawire"
 )
@@ -31,8 +32,16 @@ func TestSurvivorsStayOneBatchInFiles(t *testing.T) {
 	l.lastRecords.add(0, records)
 
 	s := &format.State{Partitions: map[format.TP]format.Partition{{}: {End: 6}}}
-	err := l.appendSection(format.Section{Batches: []kafkawire.Batch{b}}, s)
+	err := l.appendSection(format.Section{Batches: []kafkawire.Batch{b}}, runOf(s))
 	if want := []string{"1+5: b@1 c@3 a@4 d@5"}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q: %v", got, want, err)
 	}
+}
+
+// runOf returns what is restored of the state's only partition.
+func runOf(s *format.State) (run archive.Run) {
+	for _, runs := range archive.SourceOf(nil, s).Runs {
+		run = runs[0]
+	}
+	return run
 }

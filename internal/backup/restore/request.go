@@ -74,12 +74,12 @@ func (r Request) requestedGap() int64 {
 	return *r.SkipOffsets
 }
 
-func choosePoint(ctx context.Context, a *archive.Archive, req Request, ownFolder string) (*archive.Choice, error) {
+func choosePoint(ctx context.Context, a *archive.Archive, req Request, target Target) (*archive.Choice, error) {
 	w := archive.Selector{Topic: req.Topic, At: req.At, Cluster: req.Cluster, Branch: req.Branch,
 		Incomplete: req.Incomplete, AcceptGaps: req.AcceptGaps}
 	if req.Topic != "" {
-		w.DefaultFolder = ownFolder // only a restore of one topic defaults to this cluster's backup
-		return a.Choose(ctx, w)
+		w.DefaultFolder = target.Folder // only a restore of one topic defaults to this cluster's backup
+		return target.name.choosePoint(ctx, a, w)
 	}
 
 	c, err := a.Choose(ctx, w)
@@ -87,6 +87,29 @@ func choosePoint(ctx context.Context, a *archive.Archive, req Request, ownFolder
 		return nil, err
 	}
 	return c, a.CheckDeletions(ctx, c, w)
+}
+
+// contents is what a restore writes.
+type contents struct {
+	sources []archive.Source
+	state   *format.State // as it is after the restore
+}
+
+// loadContents reads the headers of the plan's restore points.
+func (r *Restorer) loadContents(ctx context.Context, p *Plan) (*contents, error) {
+	chain, state, err := r.loadPoint(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	if p.Merge == nil {
+		return &contents{sources: []archive.Source{archive.SourceOf(chain, state)}, state: state}, nil
+	}
+
+	m, err := p.Merge.load(ctx, r.cfg.Archive, chain, state)
+	if err != nil {
+		return nil, err
+	}
+	return &m.contents, nil
 }
 
 func (r *Restorer) loadPoint(ctx context.Context, p *Plan) ([]archive.Point, *format.State, error) {

@@ -12,7 +12,7 @@ import (
 
 func TestPlanCountsEachReadOfAWideTopic(t *testing.T) {
 	s := newTestNode(t, backedUp{"delete", 2*maxOpenLogs + 1, 0, 2, []int64{0}})
-	if err := s.plan.measure(t.Context(), s.cfg.Archive, s.chain, s.state, Target{}); err != nil {
+	if err := s.plan.measure(t.Context(), s.cfg.Archive, s.sources, Target{}); err != nil {
 		t.Fatal(err)
 	}
 

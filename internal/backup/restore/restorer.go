@@ -41,6 +41,7 @@ type Config struct {
 	Broker   Broker
 	Segments *staging.Area
 	Access   Access
+	InUse    InUse
 	Logger   hclog.Logger
 }
 
@@ -89,6 +90,8 @@ type Progress struct {
 	// Problem is why the restore is stalled. It keeps retrying, but a permanent problem needs an operator.
 	Problem   string `json:"problem,omitempty"`
 	Permanent bool   `json:"lasts,omitempty"`
+	// KeptOffsets is the plan's MergeSummary.Kept. Once the restore has deleted the topic in use, only the backup has them.
+	KeptOffsets int64 `json:"kept_offsets,omitempty"`
 }
 
 // Restorer carries out one restore at a time. Any goroutine may call its methods.
@@ -98,7 +101,8 @@ type Restorer struct {
 
 	progress watch.Value[Progress] // its field Bytes is unused, because bytes has that value
 	bytes    atomic.Int64
-	plan     atomic.Pointer[Plan] // the plan of the unfinished restore, or nil
+	plan     atomic.Pointer[Plan] // the plan of the unfinished restore, or nil; the restore's goroutine changes it
+	shown    atomic.Pointer[Plan] // a copy of that plan as it began, for other goroutines
 
 	startedOver map[string]bool // see attempt.shouldStartOver; only the restore's goroutine uses it
 
@@ -119,6 +123,7 @@ func New(cfg Config) (*Restorer, error) {
 
 func (r *Restorer) begin(p *Plan) {
 	r.plan.Store(p)
+	r.shown.Store(p.clone())
 	r.cfg.Adopter.Restoring(namesOf(p.pending()))
 	r.progress.Set(Progress{Plan: p.ID, Total: p.totalBytes()})
 }
@@ -174,11 +179,14 @@ func (r *Restorer) Plan(ctx context.Context, req Request) (*Plan, error) {
 	free := r.cfg.FreeSpace(false)
 	target.FreeSpace, target.FullestNode, target.adoptedTopics = free.Bytes, free.Node, meta.adoptedTopics
 	target.FinalEnds = meta.finalEnds
-	p, state, err := MakePlan(ctx, r.cfg.Archive, req, target)
-	if err != nil {
+	if target.name, err = r.readName(ctx, req, meta.featureLevel); err != nil {
 		return nil, err
 	}
-	if err := r.cfg.Adopter.MayRestore(ctx, p.names(), p.needsEmptyCluster()); err != nil {
+	p, state, err := MakePlan(ctx, r.cfg.Archive, req, target)
+	if err != nil || p.AlreadyRestored {
+		return p, err
+	}
+	if err := r.cfg.Adopter.MayRestore(ctx, p.freeNames(), p.needsEmptyCluster()); err != nil {
 		if len(p.KeptTopics) > 0 && len(p.Topics) == 0 {
 			err = fmt.Errorf("every topic of the restore point was restored before, and a running broker has it; %w", err)
 		}
@@ -219,7 +227,7 @@ func (r *Restorer) Start(ctx context.Context, id string) error {
 	if why := r.cfg.FreeSpace(false).shortage(p.Space); why != "" {
 		return fmt.Errorf("%s; %w", why, ErrTooLarge)
 	}
-	names := p.names()
+	names := p.freeNames()
 	if err := r.cfg.Adopter.MayRestore(ctx, names, p.needsEmptyCluster()); err != nil {
 		return err
 	}
@@ -230,8 +238,8 @@ func (r *Restorer) Start(ctx context.Context, id string) error {
 		return err
 	}
 	r.log.Info("restoring from the backup", "point", p.Point, "topics", len(p.Topics), "bytes", p.Bytes)
-	r.stop()                        // the previous restore's goroutine
-	r.offeredPlan, p = nil, new(*p) // the caller of Plan may still read it
+	r.stop()                          // the previous restore's goroutine
+	r.offeredPlan, p = nil, p.clone() // the caller of Plan may still read it
 	r.bytes.Store(0)
 	r.begin(p)
 	r.start()
@@ -251,6 +259,9 @@ func (r *Restorer) Cancel(ctx context.Context) error {
 			return errors.New("this node has no unfinished restore: lockstep status shows which node has one")
 		}
 		return err
+	}
+	if err := r.releaseInUse(ctx, p); err != nil {
+		return fmt.Errorf("let the topic's producers write again: %w; run the command again", err)
 	}
 	for _, t := range p.pending() {
 		if err := r.removeUnadopted(ctx, t.Name); err != nil {
@@ -272,6 +283,7 @@ func (r *Restorer) end(ctx context.Context, p *Plan, last Progress) error {
 	}
 	r.cfg.Adopter.Restoring(nil)
 	r.plan.Store(nil)
+	r.shown.Store(nil)
 	last.Ended = true
 	r.progress.Set(last)
 	return nil
@@ -281,12 +293,15 @@ func (r *Restorer) end(ctx context.Context, p *Plan, last Progress) error {
 func (r *Restorer) Progress() Progress {
 	p := r.progress.Get()
 	p.Bytes = min(r.bytes.Load(), p.Total)
+	if plan := r.shown.Load(); plan != nil && plan.Merge != nil {
+		p.KeptOffsets = plan.Merge.Kept
+	}
 	return p
 }
 
 // SecondsLeft estimates the remaining time of the restore, with segment files or with Produce. It is 0 if none is running.
 func (r *Restorer) SecondsLeft(asSegments bool) (seconds float64) {
-	plan, p := r.plan.Load(), r.Progress()
+	plan, p := r.shown.Load(), r.Progress()
 	if plan == nil || p.Total == 0 {
 		return 0
 	}
@@ -299,7 +314,7 @@ func (r *Restorer) SecondsLeft(asSegments bool) (seconds float64) {
 
 // Report returns the restore status that the node announces to its peers, or nil if no restore is unfinished.
 func (r *Restorer) Report() *announce.RestoreReport {
-	plan := r.plan.Load()
+	plan := r.shown.Load()
 	if plan == nil {
 		return nil
 	}

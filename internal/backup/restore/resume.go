@@ -70,11 +70,12 @@ func (p *Plan) skipRestored(s *format.State, ids []uint64, adopted map[string]ad
 	case len(incomplete) > 0:
 		return nil, fmt.Errorf("these topics were restored before, but no running broker is known to have all of their records: %s; "+
 			"see lockstep status, and wait if the broker that had the records will return; "+
-			"otherwise delete these topics, and restore again", joinFirst(incomplete))
+			"otherwise delete these topics, which loses the records that were written to them since, and restore again; "+
+			"lockstep topics shows their sizes", joinFirst(incomplete))
 	case len(unrelated) > 0:
 		return nil, fmt.Errorf("--all needs a cluster without topics, but these topics exist and were not restored from this restore point: %s; "+
-			"to continue an earlier restore, pass the same options; otherwise delete these topics, or restore the missing ones "+
-			"with --topic", joinFirst(unrelated))
+			"to continue an earlier restore, pass the same options; otherwise name the topics to restore, which keeps "+
+			"the records that they have now", joinFirst(unrelated))
 	case len(p.KeptTopics) > 0:
 		p.Warnings = append(p.Warnings, "these topics were restored before, and stay as they are: "+joinFirst(p.KeptTopics))
 	}

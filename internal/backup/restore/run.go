@@ -32,7 +32,7 @@ const (
 
 var (
 	errForeignWrite = errors.New("something else writes to that topic on the broker")
-	errNameTaken    = errors.New("another topic has taken the name in the meantime: delete that topic and restore again, or pass --as")
+	errNameTaken    = errors.New("another topic has taken the name in the meantime: run lockstep restore again, which keeps that topic's records")
 	errNoStore      = errors.New("backup.to is no longer set")
 
 	errCreatedMeanwhile = errors.New("it was created meanwhile")
@@ -47,7 +47,7 @@ func (r *Restorer) run(ctx context.Context, p *Plan) {
 	lastLogged := ""
 	for range watch.Retries(ctx, minPause, maxPause) {
 		err := r.try(ctx, p)
-		if err == nil || errors.Is(err, errNameTaken) {
+		if err == nil || errors.Is(err, errNameTaken) || errors.Is(err, errDeletedByOther) {
 			last := Progress{Plan: p.ID, Total: p.totalBytes(), Done: err == nil}
 			if err != nil {
 				last.Problem, last.Permanent = err.Error(), true
@@ -78,6 +78,11 @@ func (r *Restorer) setStep(p *Plan, what string) {
 }
 
 func (r *Restorer) try(ctx context.Context, p *Plan) error {
+	if p.Merge != nil && p.Merge.InUse != 0 {
+		if err := r.takeOver(ctx, p); err != nil {
+			return err
+		}
+	}
 	if err := r.cfg.Adopter.AwaitRestored(ctx); err != nil {
 		return err
 	}
@@ -88,11 +93,12 @@ func (r *Restorer) try(ctx context.Context, p *Plan) error {
 	if err := r.mark(ctx, namesOf(todo), true); err != nil {
 		return err
 	}
-	chain, state, err := r.loadPoint(ctx, p)
+	c, err := r.loadContents(ctx, p)
 	if err != nil {
 		return err
 	}
-	a := &attempt{Restorer: r, plan: p, chain: chain, state: state, offsets: committedOffsets(state)}
+	state := c.state
+	a := &attempt{Restorer: r, plan: p, contents: *c, offsets: committedOffsets(state)}
 	if len(p.FinishedTopics) == 0 {
 		if a.groupConfigs = groupConfigs(p, state); p.Request.Topic == "" {
 			err = r.restoreAccess(ctx, p, state)
@@ -115,9 +121,8 @@ func (r *Restorer) try(ctx context.Context, p *Plan) error {
 // attempt is the state that the passes of one attempt to restore share.
 type attempt struct {
 	*Restorer
-	plan         *Plan
-	chain        []archive.Point
-	state        *format.State
+	plan *Plan
+	contents
 	offsets      map[uint64][]fsm.AdoptedOffset // by topic
 	groupConfigs []consumers.GroupConfig        // adopted with the first pass
 
@@ -136,6 +141,11 @@ func (a *attempt) pass(ctx context.Context, topics []Topic) error {
 		return err
 	}
 	a.setStep(a.plan, "adopting")
+	if a.plan.Merge != nil {
+		if err := a.removeMembers(ctx, a.state); err != nil {
+			return err
+		}
+	}
 	if err := forEachTopic(topics, func(t Topic) error { return a.adopt(ctx, t) }); err != nil {
 		return err
 	}
@@ -239,6 +249,9 @@ func (a *attempt) adopt(ctx context.Context, t Topic) error {
 	restored := adopt.Restored{Name: t.Name, Point: p.Point, Config: t.Config, GroupConfigs: a.groupConfigs,
 		Epochs: s.Topics[t.ID].Epochs, Factor: s.Topics[t.ID].ReplicationFactor}
 	restored.Offsets = withAddedPartitions(a.offsets[t.ID], s.Topics[t.ID].Partitions, t.Partitions)
+	if p.Merge != nil {
+		restored.KafkaID = p.Merge.KafkaID
+	}
 	if name, _ := format.ParseName(p.Point); name.Generation.ClusterFolder != r.cfg.Target().Folder {
 		restored.LastProducer = fsm.ProducerIDAfter(s.Cluster.NextProducer, time.Now().UnixMicro())
 		restored.EpochOffset = s.Cluster.LeaderEpoch + fsm.SkippedEpochs

@@ -20,7 +20,7 @@ func (a *attempt) write(ctx context.Context, topics []Topic) error {
 	}
 
 	a.setStep(a.plan, "reading")
-	last, err := findLastRecords(ctx, a.cfg.Archive, a.chain, a.state, topics)
+	last, err := findLastRecords(ctx, a.cfg.Archive, a.sources, a.state, topics)
 	if err != nil {
 		return err
 	}
@@ -157,5 +157,5 @@ func (a *attempt) newLog(ctx context.Context, t Topic, end int64, last *lastReco
 
 func (a *attempt) replay(ctx context.Context, logs map[format.TP]*Log) error {
 	a.showWaiting("")
-	return Replay(ctx, a.cfg.Archive, a.chain, a.state, logs, func(n int64) { a.bytes.Add(n) })
+	return Replay(ctx, a.cfg.Archive, a.sources, a.state, logs, func(n int64) { a.bytes.Add(n) })
 }

@@ -17,6 +17,7 @@ type BackupReport struct {
 	CompleteMs int64 `json:"complete_ms,omitempty"`
 	OldestMs   int64 `json:"oldest_ms,omitempty"`
 	BackupLoad
+	Excluded ExcludedTopics `json:"excluded,omitzero"`
 	// Generation is the highest generation number that any node is known to have written.
 	Generation int `json:"generation,omitempty"`
 	// Unstored counts the offsets that were deleted before this process could back them up.
@@ -43,6 +44,13 @@ type BackupReport struct {
 	StoreFindings []finding.Finding `json:"store_findings,omitempty"`
 	SizeFindings  []finding.Finding `json:"size_findings,omitempty"`
 	ForkFindings  []finding.Finding `json:"fork_findings,omitempty"`
+}
+
+// ExcludedTopics is what backup.exclude leaves out. Only the uploader sets Count and Topics.
+type ExcludedTopics struct {
+	Patterns []string `json:"patterns,omitempty"` // sorted
+	Count    int      `json:"count,omitempty"`
+	Topics   []string `json:"topics,omitempty"` // the first of them
 }
 
 // BackupLoad is how the uploader keeps up with the cluster's size.

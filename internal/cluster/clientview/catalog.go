@@ -30,7 +30,7 @@ type catalogReader struct {
 
 	deletedIDs map[[16]byte]bool
 	growing    []string // sorted; the topics with new partitions that Metadata does not show yet
-	adopting   []string // topics imported from the brokers, and not open yet
+	adopting   []string // topics that are adopted and not open yet, or that a restore is about to write again
 }
 
 // read is called under the catalog's read lock.
@@ -63,6 +63,9 @@ func (r *catalogReader) notePending(pending iter.Seq[*fsm.CatalogTopic]) {
 	r.growing = nil
 	r.adopting = nil
 	for t := range pending {
+		if t.RestoreSources != nil {
+			r.adopting = append(r.adopting, t.Name)
+		}
 		if t.State == fsm.TopicDeleting {
 			continue
 		}

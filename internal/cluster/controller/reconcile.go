@@ -163,7 +163,7 @@ func (c *Controller) openTopic(ctx context.Context, index uint64, t *fsm.Catalog
 // configureTopic proposes a topic's config to all of its groups, then records that in the catalog.
 func (c *Controller) configureTopic(ctx context.Context, index uint64, t *fsm.CatalogTopic) error {
 	_, err := c.inGroups(ctx, t.Groups, fsm.KindConfig, func(uint32) any {
-		return fsm.Config{CatalogIndex: index, Topic: t.ID, Name: t.Name, Revision: t.Revision, Config: t.Config}
+		return fsm.Config{CatalogIndex: index, Topic: t.ID, Name: t.Name, Revision: t.Revision, Config: t.Config, Pause: t.Pause}
 	})
 	if err != nil {
 		return err

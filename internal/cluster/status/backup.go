@@ -35,6 +35,26 @@ type Backup struct {
 	Damaged bool `json:"damaged,omitempty"`
 	// ReadOnly is true if nothing is uploaded, because no running node has a backup.interval.
 	ReadOnly bool `json:"read_only,omitempty"`
+	// Stopped is true if the last complete restore point is damaged, or over five minutes older than backup.interval. It is also true
+	// if no such point is known, and the last attempt has failed.
+	Stopped bool `json:"stopped,omitempty"`
+	// ExcludedCount is the number of topics that backup.exclude leaves out.
+	ExcludedCount int `json:"excluded_count,omitempty"`
+	// Excluded are the names of the first 20 of those topics.
+	Excluded []string `json:"excluded_topics,omitempty"`
+}
+
+// ExcludedText names the topics that backup.exclude leaves out.
+func (b *Backup) ExcludedText() string {
+	text := strings.Join(b.Excluded, ", ")
+	if more := b.ExcludedCount - len(b.Excluded); more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
+}
+
+func (b *Backup) isLate(r announce.BackupReport) bool {
+	return !b.ReadOnly && b.Age > (lateAfter+time.Duration(r.IntervalMs)*time.Millisecond).Seconds()
 }
 
 func (b *Backup) String() string {
@@ -102,6 +122,9 @@ func (s *Cluster) addBackup(announced map[int32]*announce.Announcement, uploader
 	if hasNoPoint := newest.Point == "" && newest.OldestMs == 0; hasNoPoint && s.Topics > 0 {
 		b.Age = -1 // the backup was up to date only while the cluster had no topics, as before a migration has adopted them
 	}
+	b.Stopped = b.isLate(newest) || b.Damaged || b.Age < 0 && b.Problem != ""
+	b.ExcludedCount = newest.Excluded.Count
+	b.Excluded = newest.Excluded.Topics
 	if newest.OldestMs != 0 {
 		b.Oldest = time.UnixMilli(newest.OldestMs).UTC()
 	}
@@ -113,8 +136,8 @@ func (s *Cluster) addBackup(announced map[int32]*announce.Announcement, uploader
 
 // warnings returns the warnings in the uploading node's report. Each continues the words "the backup ".
 func (b *Backup) warnings(r announce.BackupReport) (all []finding.Finding) {
-	switch late := b.Age > (lateAfter + time.Duration(r.IntervalMs)*time.Millisecond).Seconds(); {
-	case late && !b.ReadOnly:
+	switch {
+	case b.isLate(r):
 		all = append(all, finding.New(finding.BackupFailing, "has had no complete point for %s: %s", progress.Seconds(b.Age), cmp.Or(b.Problem, "the store is too slow, or does not respond")))
 	case b.Problem != "":
 		all = append(all, finding.New(finding.BackupFailing, "has no new complete point: %s", b.Problem))
@@ -175,7 +198,25 @@ func nodeBackupWarnings(reports map[int32]announce.BackupReport, reached bool) (
 		all = append(all, finding.New(finding.BackupNode, "is encrypted with different keys (%s)", strings.Join(keys, ", ")).
 			WithNext("give every node the same backup.key_file, with all of these keys in it and the same one first"))
 	}
-	return all
+	return append(all, excludeWarnings(reports)...)
+}
+
+// excludeWarnings warns if a topic would enter or leave the backup when another node takes over the upload.
+func excludeWarnings(reports map[int32]announce.BackupReport) []finding.Finding {
+	var nodes []string
+	distinct := make(map[string]bool)
+	for _, id := range slices.Sorted(maps.Keys(reports)) {
+		if r := reports[id]; r.IntervalMs > 0 && r.Key != "" {
+			patterns := cmp.Or(strings.Join(r.Excluded.Patterns, ","), "none")
+			nodes = append(nodes, fmt.Sprintf("node %d has %s", id, patterns))
+			distinct[patterns] = true
+		}
+	}
+	if len(distinct) <= 1 {
+		return nil
+	}
+	return []finding.Finding{finding.New(finding.BackupNode, "leaves out different topics on different nodes (%s)", strings.Join(nodes, "; ")).
+		WithNext("give every node the same backup.exclude")}
 }
 
 func (s *Cluster) addRestore(id int32, r *announce.RestoreReport) {

@@ -24,6 +24,8 @@ const (
 	unknown   = "unknown"
 	atRisk    = "AT RISK"
 	notServed = "NOT SERVED"
+	// notReplicated is the normal state of a cluster of one, and so no alarm.
+	notReplicated = "not replicated"
 )
 
 const (
@@ -87,7 +89,7 @@ func (s *Cluster) records() Answer {
 		return answer
 	}
 
-	if answer.Verdict != atRisk {
+	if answer.Verdict != atRisk && answer.Verdict != notReplicated {
 		answer.Level = LevelWarn
 		answer.Verdict = "not all safe"
 	}
@@ -114,6 +116,8 @@ func (s *Cluster) replicatedRecords() Answer {
 		return Answer{LevelBad, atRisk, count + "; some have no complete replica on a running broker"}
 	case s.has(finding.SharedBroker):
 		return Answer{LevelBad, atRisk, "nodes share a broker, so there are fewer replicas than it seems"}
+	case r.Fewest == 1 && len(s.Nodes) == 1:
+		return Answer{LevelWarn, notReplicated, s.lossOfOnlyDisk()}
 	case r.Fewest == 1 && r.UnderReplicated == 0:
 		return Answer{LevelWarn, atRisk, "partitions have only 1 replica, so one lost disk loses their records"}
 	case r.Fewest == 1:
@@ -123,6 +127,14 @@ func (s *Cluster) replicatedRecords() Answer {
 	}
 
 	return Answer{LevelGood, "safe", fmt.Sprintf("%s; each has %d or more complete replicas", count, r.Fewest)}
+}
+
+// lossOfOnlyDisk says what the loss of its broker's disk would cost a cluster of one.
+func (s *Cluster) lossOfOnlyDisk() string {
+	if b := s.Backup; b == nil || b.Age < 0 {
+		return "the cluster has one machine and no complete backup, so a lost disk loses all records"
+	}
+	return "the cluster has one machine, so a lost disk loses the records that no backup on another disk has"
 }
 
 // whyUncounted returns why the count of replicas cannot be trusted, or "" if it can.

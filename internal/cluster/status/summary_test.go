@@ -182,6 +182,10 @@ func TestSummaryNamesTheCause(t *testing.T) {
 		}, []string{"records: unknown.*node 2", "lost-machine.md"}},
 		"standstill": {func(s *status.Cluster) { s.Nodes[1].Problem, s.Nodes[1].ProblemKind = "WORDS", finding.StandsStill },
 			[]string{"node 2 runs, but a Raft group makes no progress.* => check the disk and the CPU", "!does not vote"}},
+		"one machine": {func(s *status.Cluster) {
+			s.Safety.Fewest = 1
+			s.Nodes = s.Nodes[:1]
+		}, []string{"records: not replicated: .* no complete backup", "!AT RISK"}},
 		"single replica": {func(s *status.Cluster) { s.Safety.Fewest = 1 },
 			[]string{"AT RISK: partitions have only 1 replica", "!under-replicated"}},
 		"cut link": {func(s *status.Cluster) { s.Nodes[1] = status.Node{ID: 2, Absence: &status.Absence{HeardBy: 3}} },

@@ -18,11 +18,11 @@ func backupCheck(cfg configs.Config) Check {
 		b := cfg.Backup
 		if b.To == "" {
 			return ok("backup.to is not set on this node: replication does not protect against mistakes such as a deleted topic; " +
-				"see docs/operating/backup.md")
+				"sudo lockstep backup enable turns the backup on")
 		}
 		a, err := archive.New(b)
 		if err != nil {
-			return []Finding{{Severity: Error, What: err.Error(), Why: "the node does not start", Next: "correct backup.key_file"}}
+			return []Finding{{Severity: Error, What: err.Error(), Why: "nothing is backed up", Next: "run sudo lockstep backup enable, or correct backup.key_file"}}
 		}
 		found := storeFindings(ctx, a, b.To)
 		for _, c := range store.Concerns(ctx, a.Store) { // Concerns uses the responses that storeFindings received

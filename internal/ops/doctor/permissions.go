@@ -7,8 +7,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"lockstep/configs"
+	"lockstep/internal/ops/nodeunit"
 	"lockstep/internal/ops/whereis"
 )
 
@@ -61,4 +63,17 @@ func deniedFiles(cfg configs.Config, open func(path string) error) []Finding {
 	}
 	return []Finding{{Check: "rights", Severity: Error, What: "you may not read " + firstNames(denied),
 		Why: "the broker, the disks, the certificates and the node are not checked", Next: nodeUserAdvice}}
+}
+
+// ExamineUnitRights reports the files that root can use, but the node's systemd unit cannot.
+func ExamineUnitRights(ctx context.Context, e configs.Effective) (found []Finding) {
+	for _, denial := range nodeunit.CheckRights(ctx, e) {
+		f := Finding{Check: "rights", Severity: Error, What: denial, Why: "the node does not start", Next: "correct that, and run doctor again"}
+		if strings.HasPrefix(denial, "backup.") {
+			f.Why = "nothing is backed up"
+			f.Next = "run sudo lockstep backup enable"
+		}
+		found = append(found, f)
+	}
+	return found
 }

@@ -14,6 +14,7 @@ import (
 	"lockstep/internal/adopt/brokersettings"
 	"lockstep/internal/adopt/protections"
 	"lockstep/internal/ops/kafkaconf"
+	"lockstep/internal/ops/yamlfile"
 	"lockstep/internal/sys/smallfile"
 )
 
@@ -106,10 +107,10 @@ func (u *ProtectionUpdate) planConfig(path string) error {
 		key, text, _ := strings.Cut(set, "=")
 		value := &yaml.Node{Kind: yaml.ScalarNode, Value: text}
 		if key == givenUpKey {
-			value = list(strings.Split(text, ",")...)
+			value = yamlfile.List(strings.Split(text, ",")...)
 		}
 		if err == nil {
-			config, err = withValue(config, key, value, "")
+			config, err = yamlfile.WithValue(config, key, value, "")
 		}
 	}
 	if err != nil {

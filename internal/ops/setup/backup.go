@@ -32,8 +32,8 @@ func (p *Plan) backupNotes() (notes []string) {
 	}
 	switch {
 	case b.To == "":
-		notes = append(notes, "There is no backup, and replication does not protect against mistakes such as a deleted topic. Set "+
-			"backup.to to turn it on: see docs/operating/backup.md.")
+		notes = append(notes, "There is no backup, and replication does not protect against mistakes such as a deleted topic. "+
+			"Once the node runs, sudo lockstep backup enable turns it on.")
 	case p.LocalBackup:
 		notes = append(notes, "The backup in "+shellWord(b.To)+" undoes mistakes. It survives the loss of this machine only if it is on a share.")
 	case !strings.HasPrefix(b.To, configs.S3Scheme) && p.Containers != nil:
@@ -52,6 +52,11 @@ const backupDropInText = `# Written by lockstep init install, for backup.to.
 ReadWritePaths=%s
 `
 
+// BackupDropIn returns the drop-in that lets the node's unit write a directory, and its text.
+func BackupDropIn(configFile, dir string) (DropIn, string) {
+	return NodeDropIn(configFile, "backup-directory.conf"), fmt.Sprintf(backupDropInText, UnitWord("-"+dir))
+}
+
 // hiddenDirs are those that the node's unit hides with ProtectHome and PrivateTmp.
 var hiddenDirs = []string{"/home/", "/root/", "/run/user/", "/tmp/", "/var/tmp/"}
 
@@ -67,7 +72,8 @@ func (in *installer) planBackup() {
 	}
 
 	dir := filepath.Clean(in.cfg.Backup.To)
-	c := NodeDropIn(filepath.Join(in.dir, configFile), "backup-directory.conf").change(fmt.Sprintf(backupDropInText, UnitWord("-"+dir)))
+	dropIn, text := BackupDropIn(filepath.Join(in.dir, configFile), dir)
+	c := dropIn.change(text)
 	if !isInPlace(c) {
 		in.changes = append(in.changes, c)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/ops/kafkaconf"
+	"lockstep/internal/ops/yamlfile"
 )
 
 // ClientNames are the options that keep clients going while a machine is down.
@@ -211,12 +212,12 @@ func (p *Plan) floatingEntries() (entries []string) {
 	return entries
 }
 
-func (p *Plan) setClientNames(d *document) {
+func (p *Plan) setClientNames(d *yamlfile.Document) {
 	if p.BootstrapName != "" {
-		d.set("bootstrap_name", p.BootstrapName)
+		d.Set("bootstrap_name", p.BootstrapName)
 	}
 	if p.floats() {
-		d.set("floating.addresses", list(p.floatingEntries()...))
+		d.Set("floating.addresses", yamlfile.List(p.floatingEntries()...))
 	}
 }
 

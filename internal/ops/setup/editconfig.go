@@ -1,8 +1,6 @@
 package setup
 
 import (
-	"bytes"
-	"errors"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -11,6 +9,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"lockstep/configs"
+	"lockstep/internal/ops/yamlfile"
 )
 
 // editConfig edits the configuration that is planned, or else plans an edit of the installed one.
@@ -89,26 +88,5 @@ func settingsBesidePeers(config []byte) (settings map[string]any) {
 
 // turnedOn returns a configuration in which key is true.
 func turnedOn(config []byte, key, comment string) ([]byte, error) {
-	return withValue(config, key, true, comment)
-}
-
-// withValue returns a configuration in which key has a value. It keeps the other keys' comments, but not the layout.
-func withValue(config []byte, key string, value any, comment string) ([]byte, error) {
-	var file yaml.Node
-	if err := yaml.Unmarshal(config, &file); err != nil {
-		return nil, err
-	}
-	if len(file.Content) == 0 {
-		return nil, errors.New("it has no settings")
-	}
-
-	d := document{root: *file.Content[0]}
-	d.set(key, value).HeadComment = comment
-	file.Content[0] = &d.root
-
-	var out bytes.Buffer
-	encoder := yaml.NewEncoder(&out)
-	encoder.SetIndent(2)
-	err := errors.Join(encoder.Encode(&file), encoder.Close())
-	return out.Bytes(), err
+	return yamlfile.WithValue(config, key, true, comment)
 }

@@ -136,6 +136,9 @@ func NodeDropIn(configFile, name string) DropIn {
 	return DropIn{filepath.Join(root, "etc/systemd/system/lockstep.service.d", name)}
 }
 
+// Path returns the drop-in's file.
+func (d DropIn) Path() string { return d.path }
+
 func (d DropIn) change(text string) change { return publicFile(d.path, text) }
 
 // Write replaces the drop-in in one step.

@@ -32,13 +32,14 @@ func (in *installer) takeBackupDir() {
 		return
 	}
 
-	if err := giveBackup(in.cfg.Backup.To, in.cfg.Cluster.ID, node); err != nil {
+	if err := GiveBackup(in.cfg.Backup.To, in.cfg.Cluster.ID, node.uid, node.gid); err != nil {
 		in.notes = append(in.notes, fmt.Sprintf("The user lockstep must be able to read and write the backup, and could not be made its owner: %v.", err))
 	}
 }
 
-// giveBackup changes the owner of a cluster's folders in a store, and of the store if it has such a folder. Its other files stay.
-func giveBackup(store, clusterID string, to account) error {
+// GiveBackup changes the owner of a cluster's folders in a store, and of the store if it has such a folder. Its other files stay.
+func GiveBackup(store, clusterID string, uid, gid int) error {
+	to := account{uid, gid}
 	entries, err := os.ReadDir(store)
 	entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool { return !e.IsDir() || format.ClusterID(e.Name()) != clusterID })
 	if err != nil || len(entries) == 0 {

@@ -13,6 +13,7 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/cluster/status"
+	"lockstep/internal/ops/yamlfile"
 )
 
 // A founder that has lost its disks waits only for the nodes in its raft.peers. So its file must learn of every node that is added.
@@ -80,14 +81,14 @@ func withAllPeers(config []byte, listed, added []configs.Peer) ([]byte, error) {
 	if edited := withPeers(config, lines); !bytes.Equal(edited, config) {
 		return edited, nil
 	}
-	return withValue(config, "raft.peers", peerList(slices.Concat(listed, added)), "")
+	return yamlfile.WithValue(config, "raft.peers", peerList(slices.Concat(listed, added)), "")
 }
 
 func peerList(peers []configs.Peer) *yaml.Node {
-	all := list[string]()
+	all := yamlfile.List[string]()
 	for _, peer := range peers {
 		all.Content = append(all.Content, &yaml.Node{Kind: yaml.MappingNode, Style: yaml.FlowStyle,
-			Content: []*yaml.Node{scalar("id"), scalar(peer.ID), scalar("address"), scalar(peer.Address)}})
+			Content: []*yaml.Node{yamlfile.Scalar("id"), yamlfile.Scalar(peer.ID), yamlfile.Scalar("address"), yamlfile.Scalar(peer.Address)}})
 	}
 	return all
 }

@@ -14,6 +14,7 @@ import (
 	"lockstep/internal/adopt/ignored"
 	"lockstep/internal/kafkaconfig/synonyms"
 	"lockstep/internal/ops/kafkaconf"
+	"lockstep/internal/ops/yamlfile"
 )
 
 const givenUpKey = "broker.given_up"
@@ -83,7 +84,7 @@ func (in *installer) planGivenUp() error {
 		return nil
 	}
 	return in.editConfig(func(config []byte) ([]byte, error) {
-		return withValue(config, givenUpKey, list(in.cfg.Broker.GivenUp...), "")
+		return yamlfile.WithValue(config, givenUpKey, yamlfile.List(in.cfg.Broker.GivenUp...), "")
 	})
 }
 

@@ -155,7 +155,7 @@ func (p *Plan) firstSteps(o Options, b *Broker, files tree, notes []string) stri
 			last += fmt.Sprintf(" --witness %d", others[i].ID)
 		}
 	}
-	w.command("%s %s", p.sudo()+p.program(first), last)
+	w.command("sudo %s %s", p.program(first), last)
 	w.statusPage(p, o.Dir)
 	w.exchange(p, o.Dir)
 	w.notes(append(notes, fmt.Sprintf("Move %s to a safe place outside these machines. Anyone who has its %s can impersonate any "+
@@ -224,8 +224,8 @@ func (p *Plan) addSteps(dir string, n Node, folder tree, notes []string) string 
 	w.copy(dir, n, p.programToCopy()...)
 	w.start(p, n)
 	w.head("Then, on a machine of the cluster:")
-	w.command("%s members add %d --address %s%s", p.sudo()+p.program(p.Nodes[0]), n.ID, shellWord(p.raftAddress(n)), flag)
-	w.command("%s status --wait 24h", p.sudo()+p.program(p.Nodes[0]))
+	w.command("sudo %s members add %d --address %s%s", p.program(p.Nodes[0]), n.ID, shellWord(p.raftAddress(n)), flag)
+	w.command("sudo %s status --wait 24h", p.program(p.Nodes[0]))
 
 	notes = append(notes, fmt.Sprintf("Every firewall, also that of the first machine, must let the nodes reach each other's ports %d and %d.", p.RaftPort, p.AdminPort))
 	if len(p.Nodes) == 2 {

@@ -134,7 +134,7 @@ func rebootSteps() []step {
 	const needs = "root systemd-nspawn nft python3 " + kafka
 	return slices.Concat(
 		each([]string{"kills-orderly", "kills-crash"}, step{"reboots/%", 18 * minute, needs, "make reboots ONLY=%"}),
-		each([]string{"kills-three", "rollback", "round-trip"}, step{"reboots/%", 5 * minute, needs, "make reboots ONLY=%"}),
+		each([]string{"kills-three", "rollback", "round-trip", "backup"}, step{"reboots/%", 5 * minute, needs, "make reboots ONLY=%"}),
 		each([]string{"force", "rewritten-file"}, step{"reboots/%", 10 * minute, needs, "make reboots ONLY=%"}),
 		each(mutant.OfReboots(), step{"reboots-finds/%", 2 * minute, needs, finds}),
 		[]step{{"reboots/machine", minute, needs, "make machine RUN='systemctl is-active kafka'"}},

@@ -1,8 +1,12 @@
 package main
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
+	"os/user"
+	"path/filepath"
+	"strconv"
 	"syscall"
 )
 
@@ -44,4 +48,26 @@ func returnToOwner(dir string) error {
 		}
 		return root.Lchown(name, int(owner.Uid), int(owner.Gid))
 	})
+}
+
+// checkDataDirOwner keeps root from running another user's node, which could not open the new files afterwards. Any other user is
+// stopped by the files' permissions, or shares them through a group on purpose.
+func checkDataDirOwner(dir string, uid int) error {
+	info, err := os.Stat(filepath.Join(dir, "identity.json"))
+	if err != nil {
+		info, err = os.Stat(dir)
+	}
+	if err != nil || uid != 0 { // the node creates a missing directory, and reports other errors
+		return nil
+	}
+
+	owner := strconv.FormatUint(uint64(info.Sys().(*syscall.Stat_t).Uid), 10)
+	if owner == "0" {
+		return nil
+	}
+	if account, err := user.LookupId(owner); err == nil {
+		owner = account.Username
+	}
+	return fmt.Errorf("data_dir %s belongs to the user %s, who could not open the files that root writes: run sudo systemctl start lockstep, "+
+		"or run this command as that user", dir, owner)
 }

@@ -1,0 +1,96 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/kafkawire"
+)
+
+// A broker cannot put records in front of a log. To bring old records back into a topic that is in use, a restore therefore pauses
+// the topic's producers, waits until the backup has all its records, deletes it, and writes it again. The deletion names the
+// revision of the pause, so anybody may end a pause at any time without losing a record.
+
+// PauseLevel is the feature level of PauseTopic and DeleteTopic.ForRestore.
+const PauseLevel = 15
+
+// Pause says that a topic takes no records. Producers get a retriable error. It is never modified.
+type Pause struct {
+	Node int32 `json:"node"` // the node that restores the topic
+	// TransactionsBelow lets the transactions with a lower number write, so that they can end.
+	TransactionsBelow uint64 `json:"transactions_below,omitempty"`
+}
+
+// PauseTopic begins or changes a topic's pause, or ends it if Pause is nil. It takes effect in the groups as a new config does.
+type PauseTopic struct {
+	Topic uint64 `json:"topic"`
+	Pause *Pause `json:"pause,omitempty"`
+}
+
+// RestoreSource names the restore points from which the backup has the records of one topic.
+type RestoreSource struct {
+	Topic uint64 `json:"topic"` // its id in the cluster that stored the points
+	First string `json:"first"`
+	Last  string `json:"last"`
+}
+
+// ForRestore makes a DeleteTopic conditional. The topic must still be as it was when the backup stored its last records.
+type ForRestore struct {
+	Revision   uint64 `json:"revision"`
+	Partitions int32  `json:"partitions"`
+	// Sources are what the restore will write. The catalog keeps them, so that another node can repeat it.
+	Sources []RestoreSource `json:"sources"`
+}
+
+func (c *Catalog) pauseTopic(a *PauseTopic) Result {
+	t := c.Topics[a.Topic]
+	switch {
+	case c.FeatureLevel < PauseLevel:
+		return rejected(kerr.InvalidRequest.Code, "this needs feature level %d", PauseLevel)
+	case t == nil || t.State == TopicDeleting:
+		return rejected(kerr.UnknownTopicOrPartition.Code, "no such topic")
+	case a.Pause != nil && t.Pause != nil && a.Pause.Node != t.Pause.Node:
+		return rejected(kerr.InvalidRequest.Code, "node %d restores topic %q already", t.Pause.Node, t.Name)
+	}
+	c.edit(t, func(t *CatalogTopic) {
+		t.Pause = a.Pause
+		t.Revision++
+	})
+	return Result{Topic: t.ID, Revision: c.Topics[t.ID].Revision}
+}
+
+// holds reports whether the topic has taken no record since the revision took effect.
+func (r *ForRestore) holds(t *CatalogTopic) bool {
+	isPaused := t.Pause != nil && t.Pause.TransactionsBelow == 0
+	isUnchanged := t.Revision == r.Revision && len(t.Groups) == int(r.Partitions)
+	return isPaused && isUnchanged && t.Configured == t.Revision && len(r.Sources) > 0
+}
+
+// awaitRestore lets clients wait for a deleted topic's name, instead of creating the topic again.
+func (c *Catalog) awaitRestore(name string) {
+	c.setWaiting(slices.Compact(slices.Sorted(slices.Values(append(slices.Clone(c.Adoption.Waiting), name)))))
+}
+
+// isPaused reports whether a topic refuses a new batch. transaction is the number of the batch's transaction, or 0.
+func (g *Group) isPaused(topic, transaction uint64) bool {
+	o := g.Topics[topic]
+	if o == nil || o.Pause == nil {
+		return false
+	}
+	return transaction == 0 || transaction >= o.Pause.TransactionsBelow
+}
+
+// judgeUnlessPaused is judge for a partition that may be paused. A pause still recognizes a duplicate, which the restored
+// partition would not.
+func (p *Partition) judgeUnlessPaused(paused bool, s kafkawire.Sender, offset, nowMs int64) PartResult {
+	if !paused {
+		return p.judge(s, offset, nowMs)
+	}
+	if n := p.producers.byID[s.ID]; n != 0 && s.Sequence >= 0 {
+		if r := p.producers.row(n).check(s, offset); r.Verdict == Duplicate {
+			return r
+		}
+	}
+	return PartResult{Verdict: Rejected, Code: kerr.NotEnoughReplicas.Code}
+}

@@ -1,0 +1,246 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/internal/backup/archive"
+	"lockstep/internal/backup/format"
+)
+
+// Merge is the part of a plan that keeps what was written since the restore point. If the topic in use is the point's own, all
+// records keep their offsets. If it is a later topic of the same name, its records follow the point's, in the same partitions.
+type Merge struct {
+	// Sources begin with the topic of the restore point. The last restore point of the topic in use is final only after its deletion.
+	Sources []fsm.RestoreSource `json:"sources"`
+	// InUse is the id of the topic that must be paused and deleted first. It is 0 once that is done.
+	InUse   uint64   `json:"in_use,omitempty"`
+	KafkaID [16]byte `json:"kafka_id,omitzero"` // the id that the topic's running clients know
+	// FirstFree is, by partition, the offset from which the records of later topics may follow.
+	FirstFree []int64 `json:"first_free,omitempty"`
+
+	MergeSummary
+}
+
+// MergeSummary is what the operator is told about a merge. It is as of the plan, and later records are treated in the same way.
+type MergeSummary struct {
+	Returning int64    `json:"returning_offsets"` // the offsets that come back
+	Kept      int64    `json:"kept_offsets"`      // the offsets that were written since
+	Moves     []Move   `json:"moves,omitempty"`
+	Repeats   []Repeat `json:"repeats,omitempty"`
+}
+
+// Move says that the records from First to Last of a partition get the offsets from To on.
+type Move struct {
+	Partition int32 `json:"partition"`
+	First     int64 `json:"first"`
+	Last      int64 `json:"last"`
+	To        int64 `json:"to"`
+}
+
+// Repeat says how many offsets a group reads again, although it has committed them.
+type Repeat struct {
+	Group   string `json:"group"`
+	Offsets int64  `json:"offsets"`
+}
+
+// continuesTopic reports whether the restore point's topic was never deleted, except by a restore. m may be nil.
+func (m *Merge) continuesTopic() bool { return m != nil && m.Sources[0].First != m.Sources[0].Last }
+
+// appends reports whether the records of a topic of this cluster follow those of the restore point. m may be nil.
+func (m *Merge) appends(topic uint64) bool {
+	return m != nil && slices.ContainsFunc(m.Sources[1:], func(s fsm.RestoreSource) bool { return s.Topic == topic })
+}
+
+// withLastPoint returns the sources with another last restore point of the topic in use.
+func (m *Merge) withLastPoint(point string) []fsm.RestoreSource {
+	sources := slices.Clone(m.Sources)
+	sources[len(sources)-1].Last = point
+	if len(sources) > 1 {
+		sources[len(sources)-1].First = point
+	}
+	return sources
+}
+
+// load reads the headers of the sources. chain and atPoint are those of the plan's restore point.
+func (m *Merge) load(ctx context.Context, a *archive.Archive, chain []archive.Point, atPoint *format.State) (*merged, error) {
+	var spans []*archive.Span
+	for i, s := range m.Sources {
+		if i == 0 && !m.continuesTopic() { // only this chain may have gaps that the operator has accepted
+			spans = append(spans, archive.SpanOf(chain, atPoint, s.Topic))
+			continue
+		}
+		span, err := a.Span(ctx, s.Topic, s.First, s.Last)
+		if err != nil {
+			return nil, err
+		}
+		spans = append(spans, span)
+	}
+	return mergeSpans(atPoint, spans, m.FirstFree), nil
+}
+
+// merged is one topic that is made of several spans. It has the id of the first.
+type merged struct {
+	contents
+	topic   uint64
+	spans   []*archive.Span
+	logs    [][]placedLog // by partition
+	skipped []int64       // see Topic.Skipped
+	summary MergeSummary
+}
+
+// placedLog is one span's log of a partition, with its offsets in the merged topic.
+type placedLog struct {
+	span       int // index in merged.spans
+	start, end int64
+	shift      int64
+}
+
+func mergeSpans(atPoint *format.State, spans []*archive.Span, firstFree []int64) *merged {
+	m := &merged{topic: spans[0].Topic, spans: spans}
+	topic := atPoint.Topics[m.topic]
+	topic.Partitions = max(topic.Partitions, int32(len(firstFree)))
+	for _, span := range spans {
+		topic.Partitions = max(topic.Partitions, span.Last.Topics[span.Topic].Partitions)
+	}
+
+	m.state = new(*atPoint)
+	m.state.Topics = map[uint64]format.Topic{m.topic: topic}
+	m.state.Partitions = make(map[format.TP]format.Partition)
+	for n := range topic.Partitions {
+		free := int64(0)
+		if int(n) < len(firstFree) {
+			free = firstFree[n]
+		}
+		m.placePartition(n, free)
+	}
+
+	for _, span := range spans {
+		for _, src := range span.Sources {
+			src.Into = m.topic
+			m.sources = append(m.sources, src)
+		}
+	}
+	m.placeGroups()
+	return m
+}
+
+// placePartition puts the spans' logs of a partition one after the other. No record moves down, so a consumer that keeps its
+// position in the topic in use skips none of that topic's records.
+func (m *merged) placePartition(n int32, free int64) {
+	whole := format.Partition{Start: m.spans[0].Starts[n], FullyStored: true}
+	var logs []placedLog
+	for i, span := range m.spans {
+		at := format.TP{Topic: span.Topic, Partition: n}
+		last := span.Last.Partitions[at]
+		log := placedLog{span: i, start: span.Starts[n], end: last.End}
+		if i > 0 && log.start < log.end {
+			log.shift = max(0, free-log.start)
+			m.summary.Moves = append(m.summary.Moves, Move{Partition: n, First: log.start, Last: log.end - 1, To: log.start + log.shift})
+		}
+		m.count(i, log, last)
+
+		for _, src := range span.Sources {
+			for r := range src.Runs[at] {
+				src.Runs[at][r].Shift = log.shift
+			}
+		}
+		log.start += log.shift
+		log.end += log.shift
+		if i == 0 || log.start < log.end {
+			whole.End = log.end
+			logs = append(logs, log)
+		}
+		free = max(free, last.FirstNewOffset()+log.shift)
+	}
+
+	m.state.Partitions[format.TP{Topic: m.topic, Partition: n}] = whole
+	m.logs = append(m.logs, logs)
+	m.skipped = append(m.skipped, free-whole.End)
+}
+
+// count adds a log to the summary. Only a span over several points has knowledge of overtaken groups.
+func (m *merged) count(span int, log placedLog, last format.Partition) {
+	switch {
+	case span > 0:
+		m.summary.Kept += log.end - log.start
+	case m.spans[0].Overtaken == nil:
+		m.summary.Returning += log.end - log.start
+	default:
+		m.summary.Returning += last.Start - log.start
+		m.summary.Kept += log.end - last.Start
+	}
+}
+
+// placeGroups gives each group the lowest offset that it may not have read. A group has one offset for a partition, so it may read
+// later records twice.
+func (m *merged) placeGroups() {
+	var committed []map[archive.Position]format.Offset // by span
+	positions := make(map[archive.Position]bool)
+	for _, span := range m.spans {
+		committed = append(committed, archive.Positions(span.Last, span.Topic))
+		for at := range committed[len(committed)-1] {
+			positions[at] = true
+		}
+	}
+	if len(m.spans) > 1 {
+		positions = inAllPartitions(positions, int32(len(m.logs)))
+	}
+
+	m.state.Offsets = make(map[format.GroupTP]format.Offset)
+	m.state.ShareOffsets = make(map[format.GroupTP]int64)
+	repeats := make(map[string]int64)
+	for at := range positions {
+		if int(at.Partition) >= len(m.logs) {
+			continue
+		}
+		o, repeated := m.resumeAt(at, committed)
+		repeats[string(at.Group)] += repeated
+		key := format.GroupTP{Group: at.Group, TP: format.TP{Topic: m.topic, Partition: at.Partition}}
+		if at.Share {
+			m.state.ShareOffsets[key] = o.Offset
+		} else {
+			m.state.Offsets[key] = o
+		}
+	}
+
+	for _, group := range slices.Sorted(maps.Keys(repeats)) {
+		m.summary.Repeats = append(m.summary.Repeats, Repeat{Group: group, Offsets: repeats[group]})
+	}
+	slices.SortStableFunc(m.summary.Repeats, func(a, b Repeat) int { return cmp.Compare(b.Offsets, a.Offsets) })
+}
+
+// inAllPartitions gives every group a position in every partition. Without one, it might begin at the log end.
+func inAllPartitions(positions map[archive.Position]bool, partitions int32) map[archive.Position]bool {
+	all := make(map[archive.Position]bool)
+	for at := range positions {
+		for at.Partition = 0; at.Partition < partitions && !all[at]; at.Partition++ {
+			all[at] = true
+		}
+	}
+	return all
+}
+
+// resumeAt returns where a group continues in a partition, and how many offsets above that it has committed.
+func (m *merged) resumeAt(at archive.Position, committed []map[archive.Position]format.Offset) (resume format.Offset, repeated int64) {
+	found := false
+	for _, log := range m.logs[at.Partition] {
+		o := committed[log.span][at]
+		o.Offset = min(max(o.Offset+log.shift, log.start), log.end)
+		if found {
+			repeated += o.Offset - log.start
+			continue
+		}
+
+		resume = o
+		if lowest, overtaken := m.spans[log.span].Overtaken[at]; overtaken && lowest+log.shift < o.Offset {
+			resume = format.Offset{Offset: max(lowest+log.shift, log.start)}
+			repeated += o.Offset - resume.Offset
+		}
+		found = resume.Offset < log.end
+	}
+	return resume, repeated
+}

@@ -1,0 +1,74 @@
+package restore
+
+import (
+	"reflect"
+	"testing"
+
+	"lockstep/internal/backup/archive"
+	"lockstep/internal/backup/format"
+)
+
+// spanWith returns a topic with one partition for each pair of a log start and end offset, and the groups' offsets in partition 0.
+func spanWith(id uint64, offsets map[format.Bytes]int64, logs ...[2]int64) *archive.Span {
+	s := &format.State{Topics: map[uint64]format.Topic{id: {Name: "t", Partitions: int32(len(logs))}},
+		Partitions: make(map[format.TP]format.Partition), Offsets: make(map[format.GroupTP]format.Offset)}
+	for n, log := range logs {
+		s.Partitions[format.TP{Topic: id, Partition: int32(n)}] = format.Partition{Start: log[0], End: log[1], FullyStored: true}
+	}
+	for group, offset := range offsets {
+		s.Offsets[format.GroupTP{Group: group, TP: format.TP{Topic: id}}] = format.Offset{Offset: offset}
+	}
+	return archive.SpanOf(nil, s, id)
+}
+
+func offsetsIn(m *merged, partition int32) map[string]int64 {
+	all := make(map[string]int64)
+	for at, o := range m.state.Offsets {
+		if at.Partition == partition {
+			all[string(at.Group)] = o.Offset
+		}
+	}
+	return all
+}
+
+func TestRecreatedTopicFollowsTheDeletedOne(t *testing.T) {
+	old := spanWith(1, map[format.Bytes]int64{"behind": 60, "done": 100, "stopped": 100}, [2]int64{10, 100}, [2]int64{0, 7})
+	recreated := spanWith(2, map[format.Bytes]int64{"behind": 20, "done": 20, "new": 5}, [2]int64{0, 30})
+	m := mergeSpans(old.Last, []*archive.Span{old, recreated}, []int64{110, 9})
+
+	want := MergeSummary{Returning: 97, Kept: 30, Moves: []Move{{Partition: 0, First: 0, Last: 29, To: 110}},
+		Repeats: []Repeat{{"behind", 20}, {"new", 5}, {"done", 0}, {"stopped", 0}}}
+	if !reflect.DeepEqual(m.summary, want) {
+		t.Errorf("got %+v, want %+v", m.summary, want)
+	}
+	if got := offsetsIn(m, 0); !reflect.DeepEqual(got, map[string]int64{"behind": 60, "done": 130, "stopped": 110, "new": 10}) {
+		t.Errorf("the groups continue at %v", got)
+	}
+	if got := offsetsIn(m, 1); !reflect.DeepEqual(got, map[string]int64{"behind": 0, "done": 0, "stopped": 0, "new": 0}) {
+		t.Errorf("in a partition without their offsets, the groups continue at %v", got)
+	}
+	if end := m.state.Partitions[format.TP{Topic: 1}].End; end != 140 || !reflect.DeepEqual(m.skipped, []int64{0, 2}) {
+		t.Errorf("the log ends at %d, and the gaps are %v", end, m.skipped)
+	}
+}
+
+func TestNoRecordMovesDown(t *testing.T) {
+	old := spanWith(1, nil, [2]int64{0, 10})
+	recreated := spanWith(2, nil, [2]int64{500, 600}, [2]int64{40, 40})
+	m := mergeSpans(old.Last, []*archive.Span{old, recreated}, []int64{10})
+	if want := []Move{{First: 500, Last: 599, To: 500}}; !reflect.DeepEqual(m.summary.Moves, want) || !reflect.DeepEqual(m.skipped, []int64{0, 40}) {
+		t.Errorf("the moves are %+v, and the gaps %v", m.summary.Moves, m.skipped)
+	}
+}
+
+func TestOnlyOvertakenGroupsGoBack(t *testing.T) {
+	span := spanWith(1, map[format.Bytes]int64{"overtaken": 95, "current": 90}, [2]int64{80, 100})
+	span.Starts[0] = 10
+	span.Overtaken = map[archive.Position]int64{{Group: "overtaken"}: 30}
+	m := mergeSpans(span.Last, []*archive.Span{span}, nil)
+
+	want := MergeSummary{Returning: 70, Kept: 20, Repeats: []Repeat{{"overtaken", 65}, {"current", 0}}}
+	if got := offsetsIn(m, 0); !reflect.DeepEqual(got, map[string]int64{"overtaken": 30, "current": 90}) || !reflect.DeepEqual(m.summary, want) {
+		t.Errorf("the groups continue at %v, with %+v", got, m.summary)
+	}
+}

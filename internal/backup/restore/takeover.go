@@ -1,0 +1,203 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/backup/archive"
+	"lockstep/internal/backup/format"
+	"lockstep/internal/sys/watch"
+)
+
+// This file takes a topic from its running clients, so that it can be written again; see fsm.Pause. The topic is deleted only
+// after this node has read back from the store every record that it will write.
+
+const (
+	// longestPause is above the default timeout of a transaction, and below the time after which Java's producer gives up.
+	longestPause = 90 * time.Second
+	// closePollInterval is how often the restore looks whether the deletion is complete.
+	closePollInterval = 20 * time.Millisecond
+)
+
+// InUse changes a topic under its clients.
+type InUse interface {
+	MayDeleteTopics(ctx context.Context) (bool, error)
+	// TakePoint returns the name of a complete restore point that has every acknowledged record of the topic.
+	TakePoint(ctx context.Context, topic string) (string, error)
+	PauseTopic(ctx context.Context, topic uint64) (revision uint64, err error)
+	ResumeTopic(ctx context.Context, topic uint64) error
+	DeletePaused(ctx context.Context, topic uint64, condition fsm.ForRestore) error
+	RemoveMembers(ctx context.Context, groups [][]byte) error
+}
+
+var errDeletedByOther = errors.New("the topic in use was deleted by somebody else meanwhile: run lockstep restore again")
+
+// topicInUse is what the catalog says of Merge.InUse.
+type topicInUse struct {
+	exists, deleting bool
+	sources          []fsm.RestoreSource // set if a restore has deleted it
+}
+
+func (r *Restorer) readTopicInUse(ctx context.Context, id uint64) (s topicInUse, err error) {
+	err = r.cfg.Access.ReadCatalog(ctx, func(c *fsm.Catalog) {
+		if t := c.Topics[id]; t != nil {
+			s = topicInUse{exists: true, deleting: t.State == fsm.TopicDeleting, sources: t.RestoreSources}
+			return
+		}
+		for _, deleted := range c.FinalEnds() {
+			if deleted.Topic == id {
+				s.sources = deleted.RestoreSources
+			}
+		}
+	})
+	return s, err
+}
+
+// takeOver returns when the topic in use is gone, and the plan has all its records.
+func (r *Restorer) takeOver(ctx context.Context, p *Plan) error {
+	for {
+		s, err := r.readTopicInUse(ctx, p.Merge.InUse)
+		switch {
+		case err != nil:
+			return err
+		case s.deleting:
+			if !watch.Pause(ctx, closePollInterval) {
+				return context.Cause(ctx)
+			}
+		case s.exists:
+			if err := r.deleteInUse(ctx, p); err != nil {
+				return err
+			}
+		case !slices.Equal(s.sources, p.Merge.Sources):
+			return errDeletedByOther
+		default:
+			p.Merge.InUse = 0
+			return writePlan(r.cfg.DataDir, p)
+		}
+	}
+}
+
+func (r *Restorer) deleteInUse(ctx context.Context, p *Plan) error {
+	r.setStep(p, "checking the backup")
+	checked := make(map[uint64]bool)
+	if _, err := r.catchUp(ctx, p, checked); err != nil {
+		return err
+	}
+
+	r.setStep(p, "pausing the topic's producers")
+	err := r.pauseAndDelete(ctx, p, checked)
+	if err != nil {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+		defer cancel()
+		_ = r.cfg.InUse.ResumeTopic(ctx, p.Merge.InUse) // the next attempt, or else the catalog's leader, ends the pause
+	}
+	return err
+}
+
+func (r *Restorer) pauseAndDelete(ctx context.Context, p *Plan, checked map[uint64]bool) error {
+	ctx, cancel := context.WithTimeout(ctx, longestPause)
+	defer cancel()
+
+	id := p.Merge.InUse
+	revision, err := r.cfg.InUse.PauseTopic(ctx, id)
+	if err != nil {
+		return fmt.Errorf("pause the topic's producers: %w", err)
+	}
+	m, err := r.catchUp(ctx, p, checked)
+	if err != nil {
+		return err
+	}
+	if err := writePlan(r.cfg.DataDir, p); err != nil {
+		return err
+	}
+
+	partitions := m.spans[len(m.spans)-1].Last.Topics[id].Partitions
+	r.log.Info("deleting a topic in order to restore it; the backup has all its records", "topic", p.Topics[0].Name, "offsets", m.summary.Kept)
+	return r.cfg.InUse.DeletePaused(ctx, id, fsm.ForRestore{Revision: revision, Partitions: partitions, Sources: p.Merge.Sources})
+}
+
+// catchUp takes a restore point, reads back what the restore needs, and extends the plan to that point. checked has the ids of the
+// objects that were read before.
+func (r *Restorer) catchUp(ctx context.Context, p *Plan, checked map[uint64]bool) (*merged, error) {
+	chain, atPoint, err := r.loadPoint(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	point, err := r.cfg.InUse.TakePoint(ctx, p.Topics[0].Name)
+	if err != nil {
+		return nil, fmt.Errorf("store the topic's newest records: %w", err)
+	}
+
+	extended := *p.Merge
+	extended.Sources = p.Merge.withLastPoint(point)
+	m, err := extended.load(ctx, r.cfg.Archive, chain, atPoint)
+	if err != nil {
+		return nil, err
+	}
+	if err := readBack(ctx, r.cfg.Archive, m.sources, checked); err != nil {
+		return nil, err
+	}
+
+	p.Merge.Sources = extended.Sources
+	p.adoptMerged(m)
+	return m, nil
+}
+
+// readBack reads and checks the wanted batches of all objects that are not in checked, and adds the objects to it.
+func readBack(ctx context.Context, a *archive.Archive, sources []archive.Source, checked map[uint64]bool) error {
+	for _, src := range sources {
+		unchecked := slices.DeleteFunc(slices.Clone(src.Chain), func(p archive.Point) bool { return checked[p.ID] })
+		newFilter := func(o *format.Object) func(uint64) bool {
+			needed := src.NeededTopics(o, nil)
+			return func(topic uint64) bool { return needed[topic] }
+		}
+		for _, err := range a.Frames(ctx, unchecked, newFilter) {
+			if err != nil {
+				return err
+			}
+		}
+	}
+
+	for _, src := range sources {
+		for _, p := range src.Chain {
+			checked[p.ID] = true
+		}
+	}
+	return nil
+}
+
+// removeMembers makes the topic's groups forget their positions, which they would commit over the restored offsets. Until the topic
+// is adopted, members that join again get no offsets for it.
+func (r *Restorer) removeMembers(ctx context.Context, s *format.State) error {
+	names := make(map[format.Bytes]bool)
+	for at := range s.Offsets {
+		names[at.Group] = true
+	}
+	var groups [][]byte
+	for name := range names {
+		groups = append(groups, []byte(name))
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, maxPause)
+	defer cancel()
+	if err := r.cfg.InUse.RemoveMembers(ctx, groups); err != nil {
+		return fmt.Errorf("let the topic's consumer groups join again: %w", err)
+	}
+	return nil
+}
+
+// releaseInUse ends the pause of a restore that is cancelled.
+func (r *Restorer) releaseInUse(ctx context.Context, p *Plan) error {
+	if p.Merge == nil || p.Merge.InUse == 0 {
+		return nil
+	}
+	s, err := r.readTopicInUse(ctx, p.Merge.InUse)
+	if err != nil || !s.exists || s.deleting {
+		return err
+	}
+	return r.cfg.InUse.ResumeTopic(ctx, p.Merge.InUse)
+}

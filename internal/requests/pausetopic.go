@@ -1,0 +1,114 @@
+package requests
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/internal/sys/watch"
+	"lockstep/transport"
+	"lockstep/transport/peercall"
+)
+
+// These are the steps with which a restore takes a topic from its running clients; see fsm.Pause.
+
+// PauseTopic pauses a topic's producers, and returns the topic's revision once all its Raft groups have it. When it returns, no
+// transaction has records in the topic that is not completed.
+func (rq *Requests) PauseTopic(ctx context.Context, topic uint64) (revision uint64, err error) {
+	if revision, err = rq.setPause(ctx, topic, 0); err != nil {
+		return 0, err
+	}
+
+	// Only the transactions that exist now can have records in the topic. They may need to write more before they can commit.
+	var below uint64
+	rq.node.Catalog().Read(func(g *fsm.Group) { below = g.Catalog.Transactions.NextNumber(g.Recovery) })
+	for rq.hasTransactions(topic, below) {
+		if _, err := rq.setPause(ctx, topic, below); err != nil {
+			return 0, err
+		}
+		for rq.hasTransactions(topic, below) {
+			if !watch.Pause(ctx, retryEvery) {
+				return 0, errors.New("a transaction that writes to the topic does not end: lockstep status shows the open ones")
+			}
+		}
+		if revision, err = rq.setPause(ctx, topic, 0); err != nil {
+			return 0, err
+		}
+	}
+	return revision, nil
+}
+
+func (rq *Requests) setPause(ctx context.Context, topic, transactionsBelow uint64) (revision uint64, err error) {
+	pause := &fsm.Pause{Node: rq.cfg.Self, TransactionsBelow: transactionsBelow}
+	r, err := rq.Submit(ctx, fsm.CatalogGroup, fsm.KindPauseTopic, fsm.PauseTopic{Topic: topic, Pause: pause})
+	if err != nil {
+		return 0, err
+	}
+	return r.Revision, rq.awaitConfigured(ctx, topic, r.Revision)
+}
+
+// hasTransactions reports whether a transaction with a lower number has added a partition of the topic, and is not completed.
+func (rq *Requests) hasTransactions(topic, below uint64) (has bool) {
+	inTopic := func(tp fsm.TP) bool { return tp.Topic == topic }
+	rq.node.Catalog().Read(func(g *fsm.Group) {
+		for t := range g.Catalog.Transactions.Uncompleted() {
+			has = has || t.Current.Number < below && slices.ContainsFunc(t.Partitions, inTopic)
+		}
+	})
+	return has
+}
+
+// ResumeTopic ends a topic's pause. A DeletePaused whose outcome is unknown cannot take effect afterwards.
+func (rq *Requests) ResumeTopic(ctx context.Context, topic uint64) error {
+	_, err := rq.Submit(ctx, fsm.CatalogGroup, fsm.KindPauseTopic, fsm.PauseTopic{Topic: topic})
+	return err
+}
+
+// DeletePaused begins the deletion of a topic, if it has been paused ever since the condition's revision.
+func (rq *Requests) DeletePaused(ctx context.Context, topic uint64, condition fsm.ForRestore) error {
+	published, _ := rq.view.Published()
+	_, err := rq.Submit(ctx, fsm.CatalogGroup, fsm.KindDeleteTopic, fsm.DeleteTopic{Topic: topic, Term: published.HighestTerm(), ForRestore: &condition})
+	return err
+}
+
+// The names of groups are bytes, because they need not be valid UTF-8.
+var removeMembersCall = peercall.NewMethod[[][]byte, peercall.None](transport.MethodRemoveMembers, "a request to remove members of groups")
+
+var errNoCoordinator = errors.New("the consumer groups have no coordinator at the moment")
+
+// RemoveMembers removes all members of some consumer groups. They join again, and continue at the committed offsets.
+func (rq *Requests) RemoveMembers(ctx context.Context, groups [][]byte) (err error) {
+	switch leader := rq.node.Catalog().Leader.Get(); leader {
+	case 0:
+		err = errNoCoordinator
+	case rq.cfg.Self:
+		_, err = rq.removeMembersHere(ctx, groups)
+	default:
+		_, err = removeMembersCall.Ask(ctx, rq.node, leader, groups)
+	}
+	return err
+}
+
+func (rq *Requests) removeMembersHere(ctx context.Context, groups [][]byte) (none peercall.None, _ error) {
+	c := rq.GroupCoordinator()
+	if c == nil {
+		return none, errNoCoordinator
+	}
+
+	removed := make(chan bool, len(groups))
+	for _, group := range groups {
+		c.RemoveAllMembers(string(group), func(committed bool) { removed <- committed })
+	}
+	for range groups {
+		select {
+		case committed := <-removed:
+			if !committed {
+				return none, errNoCoordinator
+			}
+		case <-ctx.Done():
+			return none, context.Cause(ctx)
+		}
+	}
+	return none, nil
+}
