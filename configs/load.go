@@ -57,7 +57,8 @@ func LoadEffective(path string, sets []string, environ []string) (Effective, err
 
 	err = errors.Join(c.Validate(), checkTilde(c.DataDir))
 	var others problems
-	if c.validateNode(&others); err != nil && others.errs == nil && checkTilde(c.DataDir) == nil {
+	c.validateNode(&others)
+	if err != nil && others.errs == nil && checkTilde(c.DataDir) == nil {
 		return e, backupError{err}
 	}
 	if err != nil && path == "" {

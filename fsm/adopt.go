@@ -257,6 +257,9 @@ func (c *Catalog) adoptTopic(a *AdoptTopic, clockMs int64) Result {
 	if a.Replaces != nil {
 		c.replaceTopic(t, a)
 	}
+	if a.RestoredFrom != "" {
+		c.finishRestore(t.Name)
+	}
 	c.PutTopic(t)
 	c.setWaiting(c.Adoption.Waiting)
 	c.skipProducerID(a.LastProducer)

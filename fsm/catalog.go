@@ -275,24 +275,28 @@ func (c *Catalog) apply(index uint64, clockMs int64, args any) Result {
 		r, changed = c.topicConfigured(a)
 	case *ReplaceDefaults:
 		r = c.replaceDefaults(a.Defaults)
-	case *ReserveTopic:
-		r = c.reserveTopic(a)
-		changed = false
-	case *BackupNotes:
-		r = c.noteBackup(*a)
-		changed = false
-	case *AdoptGroups:
-		r = c.bufferAdoptedGroups(a)
-		changed = false
-	case *AdoptTopic:
-		r = c.adoptTopic(a, clockMs)
 	default:
-		r, changed = c.applyMembers(index, args)
+		r, changed = c.applyAdoption(index, clockMs, args)
 	}
 	if changed && r.Verdict == Done {
 		c.Version = index
 	}
 	return r
+}
+
+// applyAdoption applies the commands of migrations, backups and restores, and passes the others on.
+func (c *Catalog) applyAdoption(index uint64, clockMs int64, args any) (r Result, changed bool) {
+	switch a := args.(type) {
+	case *ReserveTopic:
+		return c.reserveTopic(a), false
+	case *BackupNotes:
+		return c.noteBackup(*a), false
+	case *AdoptGroups:
+		return c.bufferAdoptedGroups(a), false
+	case *AdoptTopic:
+		return c.adoptTopic(a, clockMs), true
+	}
+	return c.applyMembers(index, args)
 }
 
 func rejected(code int16, format string, args ...any) Result {

@@ -20,12 +20,12 @@ const (
 )
 
 // FinalEnds are the log end offsets of a deleted topic. Consumers may still hold positions up to them, so a restore under the
-// same name continues there. The value is never modified.
+// same name continues there.
 type FinalEnds struct {
 	Topic uint64  `json:"topic"`
 	Name  string  `json:"name"`
 	Ends  []int64 `json:"ends"` // by partition; may be UnknownEnd
-	// RestoreSources is CatalogTopic.RestoreSources.
+	// RestoreSources is CatalogTopic.RestoreSources, until a topic of this name is restored.
 	RestoreSources []RestoreSource `json:"restore_sources,omitempty"`
 }
 

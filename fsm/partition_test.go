@@ -212,7 +212,9 @@ func dump(g *Group) string {
 	s := fmt.Sprintf("level %d shape %d recovery %d\n", g.CatalogIndex, g.PartitionsVersion, g.Recovery)
 	for topic := range uint64(20) {
 		if o := g.Topics[topic]; o != nil {
-			s += fmt.Sprintf("%+v\n", *o)
+			unpaused := *o
+			unpaused.Pause = nil
+			s += fmt.Sprintf("%+v pause %+v\n", unpaused, o.Pause)
 		}
 		for n := range int32(20) {
 			if p := g.Partitions[TP{Topic: topic, Partition: n}]; p != nil {

@@ -10,7 +10,7 @@ import (
 
 // A broker cannot put records in front of a log. To bring old records back into a topic that is in use, a restore therefore pauses
 // the topic's producers, waits until the backup has all its records, deletes it, and writes it again. The deletion names the
-// revision of the pause, so anybody may end a pause at any time without losing a record.
+// revision of the pause, and the restore notices any other revision in between. So anybody may end a pause without losing a record.
 
 // PauseLevel is the feature level of PauseTopic and DeleteTopic.ForRestore.
 const PauseLevel = 15
@@ -70,6 +70,32 @@ func (r *ForRestore) holds(t *CatalogTopic) bool {
 // awaitRestore lets clients wait for a deleted topic's name, instead of creating the topic again.
 func (c *Catalog) awaitRestore(name string) {
 	c.setWaiting(slices.Compact(slices.Sorted(slices.Values(append(slices.Clone(c.Adoption.Waiting), name)))))
+}
+
+// UnfinishedRestores returns the deleted topics that a restore has yet to write again, the oldest first. Only the backup has their
+// records.
+func (c *Catalog) UnfinishedRestores() (all []FinalEnds) {
+	for _, deleted := range c.names.finalEnds {
+		if deleted.RestoreSources != nil {
+			all = append(all, deleted)
+		}
+	}
+	return all
+}
+
+// finishRestore is called when a topic of that name has been restored.
+func (c *Catalog) finishRestore(name string) {
+	for i := range c.names.finalEnds {
+		if c.names.finalEnds[i].Name == name {
+			c.names.finalEnds[i].RestoreSources = nil
+		}
+	}
+}
+
+// DeletedID returns the id that clients knew for the last deleted topic of a name, or zero.
+func (c *Catalog) DeletedID(name string) (id [16]byte) {
+	copy(id[:], c.names.remembered[name].ID)
+	return id
 }
 
 // isPaused reports whether a topic refuses a new batch. transaction is the number of the batch's transaction, or 0.

@@ -16,6 +16,7 @@ import (
 	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/controller"
 	"lockstep/internal/cluster/logrescue"
+	"lockstep/internal/ops/display"
 	"lockstep/internal/sys/advice"
 )
 
@@ -156,7 +157,7 @@ func printLastReplicas(w io.Writer, addr string, all []announce.LastReplica) err
 		return err
 	}
 	slices.SortFunc(all, func(a, b announce.LastReplica) int { return cmp.Or(cmp.Compare(a.Topic, b.Topic), a.TP.Compare(b.TP)) })
-	table := newTable(w, "PARTITION\tLOST OFFSETS\tACKNOWLEDGED\tTHE REST IS SERVED\tACCEPTED")
+	table := display.NewTable(w, "PARTITION\tLOST OFFSETS\tACKNOWLEDGED\tTHE REST IS SERVED\tACCEPTED")
 	var open, obstacles []string
 	for _, r := range all {
 		l := namedLoss{r.Topic, r.TP.Partition, r.From, r.To}

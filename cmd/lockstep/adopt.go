@@ -13,6 +13,7 @@ import (
 
 	"lockstep/internal/admin"
 	"lockstep/internal/adopt"
+	"lockstep/internal/ops/display"
 	"lockstep/internal/replica/offsetgap"
 	"lockstep/internal/sys/progress"
 )
@@ -125,7 +126,7 @@ func (a *adoptRun) list(ctx context.Context) error {
 }
 
 func printForeign(w io.Writer, r *adopt.ForeignReport) error {
-	t := newTable(w, "TOPIC\tSTATE\tNODE\tPARTITIONS\tOFFSETS\tEND")
+	t := display.NewTable(w, "TOPIC\tSTATE\tNODE\tPARTITIONS\tOFFSETS\tEND")
 	for _, f := range r.Topics {
 		for _, c := range f.Copies {
 			fmt.Fprintf(t, "%s\t%s\t%d\t%d\t%d\t%d\n", f.Name, f.State, c.Node, c.Partitions, c.Offsets, c.End)
@@ -232,7 +233,7 @@ func printOutcomes(w io.Writer, outcomes []adopted) error {
 	}
 	printIgnored(w, outcomes)
 	printPartial(w, outcomes)
-	if err := printFirstNewOffsets(w, firstNew); err != nil {
+	if err := display.FirstNewOffsets(w, firstNew); err != nil {
 		return err
 	}
 
@@ -283,14 +284,14 @@ func (one adopted) print(w io.Writer) {
 		fmt.Fprintf(w, "! %s: %s\n", one.Topic, one.Error)
 		return
 	}
-	parts := []string{"as it is on node " + idList(r.Sources)}
+	parts := []string{"as it is on node " + display.IDList(r.Sources)}
 	for _, p := range []struct {
 		what  string
 		nodes []int32
 	}{{"copied to node ", r.Copying}, {"previously deleted on node ", r.Discarded}, {"kept aside on node ", r.Aside},
 		{"open transactions aborted on node ", r.AbortedOn}} {
 		if len(p.nodes) > 0 {
-			parts = append(parts, p.what+idList(p.nodes))
+			parts = append(parts, p.what+display.IDList(p.nodes))
 		}
 	}
 	if r.Groups > 0 {

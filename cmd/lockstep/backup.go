@@ -14,6 +14,7 @@ import (
 	"lockstep/internal/admin"
 	"lockstep/internal/backup"
 	"lockstep/internal/backup/archive"
+	"lockstep/internal/ops/display"
 	"lockstep/internal/sys/progress"
 )
 
@@ -184,9 +185,9 @@ func timeText(t time.Time) string {
 }
 
 func printBackup(w io.Writer, r *archive.Report) error {
-	t := newTable(w, "CLUSTER\tGENERATION\tFIRST COMPLETE POINT\tLAST\tPOINTS\tSIZE\tBRANCH")
+	t := display.NewTable(w, "CLUSTER\tGENERATION\tFIRST COMPLETE POINT\tLAST\tPOINTS\tSIZE\tBRANCH")
 	for _, g := range r.Generations {
-		fmt.Fprintf(t, "%s\t%d\t%s\t%s\t%d\t%s\t%s\n", g.Cluster, g.Generation, timeText(g.First), timeText(g.Last), g.Points, progress.Bytes(g.Bytes), dash(g.Branch))
+		fmt.Fprintf(t, "%s\t%d\t%s\t%s\t%d\t%s\t%s\n", g.Cluster, g.Generation, timeText(g.First), timeText(g.Last), g.Points, progress.Bytes(g.Bytes), display.Dash(g.Branch))
 	}
 	if err := t.Flush(); err != nil {
 		return err
@@ -217,7 +218,7 @@ func printHistory(w io.Writer, h *archive.History) error {
 		return err
 	}
 	fmt.Fprintln(w)
-	t := newTable(w, "TOPIC ID\tFIRST POINT\tLAST\tPOINTS")
+	t := display.NewTable(w, "TOPIC ID\tFIRST POINT\tLAST\tPOINTS")
 	for _, l := range h.Incarnations {
 		fmt.Fprintf(t, "%d\t%s\t%s\t%d\n", l.Topic, timeText(l.First), timeText(l.Last), l.Points)
 	}
@@ -225,7 +226,7 @@ func printHistory(w io.Writer, h *archive.History) error {
 		return err
 	}
 	fmt.Fprintln(w)
-	t = newTable(w, "TOPIC ID\tSEEN\tLAST POINT BEFORE\tWHAT")
+	t = display.NewTable(w, "TOPIC ID\tSEEN\tLAST POINT BEFORE\tWHAT")
 	for _, e := range h.Events {
 		fmt.Fprintf(t, "%d\t%s\t%s\t%s\n", e.Topic, timeText(e.Time), timeText(e.PreviousTime), e.What)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"lockstep/internal/admin"
 	"lockstep/internal/cluster/status"
+	"lockstep/internal/ops/display"
 	"lockstep/internal/sys/progress"
 )
 
@@ -30,7 +31,7 @@ mail only if it fails. It asks a node, and reads no object; lockstep backup veri
 				return errors.New("--max-age must not be negative")
 			}
 			return f.withClient(cmd, func(ctx context.Context, client *admin.Client) error {
-				seen := anyStatus(ctx, client, f.addrs)
+				seen := awaitKnownPoint(ctx, client, f.addrs)
 				if seen.err != nil {
 					return seen.err
 				}
@@ -41,6 +42,20 @@ mail only if it fails. It asks a node, and reads no object; lockstep backup veri
 	connectToAny(cmd, &f.addrs)
 	cmd.Flags().DurationVar(&maxAge, "max-age", 0, "the highest age of the newest complete restore point; default: backup.interval and five minutes")
 	return cmd
+}
+
+// firstPointWait is how long a node that has just started may take until it knows a complete restore point.
+const firstPointWait = 15 * time.Second
+
+// awaitKnownPoint returns the status at once, unless the backup has neither a complete point nor a problem yet.
+func awaitKnownPoint(ctx context.Context, client *admin.Client, addrs []string) seenStatus {
+	seen, _ := awaitStatus(ctx, client, addrs, firstPointWait, func(s *seenStatus) string {
+		if b := s.Backup; b != nil && b.Age < 0 && !b.Stopped && !b.ReadOnly {
+			return "the backup is starting"
+		}
+		return ""
+	})
+	return seen
 }
 
 func checkBackup(b *status.Backup, maxAge time.Duration) error {
@@ -59,7 +74,7 @@ func checkBackup(b *status.Backup, maxAge time.Duration) error {
 	}
 
 	if b.Problem != "" {
-		problem += ": " + withoutControls(b.Problem)
+		problem += ": " + display.WithoutControls(b.Problem)
 	}
 	return fmt.Errorf("%s; lockstep status says what to do", problem)
 }

@@ -162,5 +162,6 @@ func awaitFirstPoint(ctx context.Context, cmd *cobra.Command, client *admin.Clie
 	if err != nil {
 		return fmt.Errorf("the backup is turned on, but has no restore point yet: %w", err)
 	}
+	awaitKnownPoint(ctx, client, []string{addr})
 	return printTaken(cmd.OutOrStdout(), taken)
 }

@@ -16,6 +16,7 @@ import (
 
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/export"
+	"lockstep/internal/ops/display"
 	"lockstep/internal/ops/kafkaconf"
 	"lockstep/internal/sys/progress"
 	"lockstep/internal/sys/words"
@@ -32,7 +33,8 @@ the tokens of kcat -f instead.
 
 With --bootstrap-server, each record is produced to the same topic and partition, with its key,
 value, headers and timestamp. The records get new offsets, and no group's offsets are copied.
-Missing topics are created with their partitions, retention, cleanup.policy and max.message.bytes.`
+Missing topics are created with their partitions, cleanup.policy and max.message.bytes. They get
+unlimited retention, because old records would expire at once.`
 
 type exportFlags struct {
 	store         storeFlags
@@ -103,7 +105,7 @@ func (f *exportFlags) run(cmd *cobra.Command, topics []string) (err error) {
 			bar.Printf("warning: %s\n", warning)
 		}
 		for _, p := range selection.Points {
-			bar.Printf("the point of %s has %s\n", archive.FormatTime(p.Time), words.List(p.Names(), plannedTopics))
+			bar.Printf("the point of %s has %s\n", archive.FormatTime(p.Time), words.List(p.Names(), display.ListedTopics))
 		}
 
 		done, err := selection.Run(ctx, a, sink, func(p export.Progress) {

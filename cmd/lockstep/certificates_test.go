@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 
 	"lockstep/internal/admin"
+	"lockstep/internal/ops/display"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/testcert"
 )
@@ -45,7 +46,7 @@ func TestEveryCertificateIsWatched(t *testing.T) {
 		}
 	}
 	var printed bytes.Buffer
-	if err := printStatus(&printed, &st); err != nil {
+	if err := display.Status(&printed, &st); err != nil {
 		t.Fatal(err)
 	}
 	client := admin.NewClient(&tls.Config{RootCAs: ca.Pool()})

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"lockstep/internal/admin"
+	"lockstep/internal/ops/display"
 )
 
 // completionTimeout is how long a key press may wait for a node's response.
@@ -107,7 +108,7 @@ func nodeIDs(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCom
 		st, _, err := client.Status(ctx, addr)
 		var out []string
 		for _, n := range st.Nodes {
-			out = append(out, strconv.Itoa(int(n.ID))+"\t"+listeners(&n))
+			out = append(out, strconv.Itoa(int(n.ID))+"\t"+display.Listeners(&n))
 		}
 		return out, err
 	})

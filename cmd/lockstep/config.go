@@ -15,6 +15,7 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/node"
+	"lockstep/internal/ops/display"
 	"lockstep/internal/ops/nodeunit"
 )
 
@@ -101,7 +102,7 @@ func printConfig(w io.Writer, report configReport) error {
 	}
 
 	fmt.Fprintf(w, "file: %s\n\n", settingText(cmp.Or(report.File, "none")))
-	table := newTable(w, "KEY\tSOURCE\tVALUE")
+	table := display.NewTable(w, "KEY\tSOURCE\tVALUE")
 	for _, s := range report.Settings {
 		fmt.Fprintf(table, "%s\t%s\t%s\n", s.Key, settingOrigin(s.Origin), settingText(s.Value))
 	}
@@ -130,5 +131,5 @@ func settingText(value string) string {
 	if strings.ContainsFunc(value, func(r rune) bool { return !unicode.IsPrint(r) || r == unicode.ReplacementChar }) {
 		return strconv.Quote(value)
 	}
-	return dash(value)
+	return display.Dash(value)
 }

@@ -16,6 +16,7 @@ import (
 	"lockstep/internal/backup/restore"
 	"lockstep/internal/demo"
 	"lockstep/internal/demo/drill"
+	"lockstep/internal/ops/display"
 )
 
 func demoCommand() *cobra.Command {
@@ -105,7 +106,7 @@ that is running in --data-dir, or starts one.`,
 }
 
 func printDrill(w io.Writer, r *drill.Result) error {
-	t := newTable(w, "\nBROKER OF\tRECORDS\tLOST\tDUPLICATED\tOUT OF ORDER")
+	t := display.NewTable(w, "\nBROKER OF\tRECORDS\tLOST\tDUPLICATED\tOUT OF ORDER")
 	for _, b := range r.Brokers {
 		fmt.Fprintf(t, "node %d\t%d\t%d\t%d\t%d\n", b.Node, b.Records, b.Lost, b.Duplicated, b.OutOfOrder)
 	}

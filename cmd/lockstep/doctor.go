@@ -76,29 +76,7 @@ func doctorCommand() *cobra.Command {
 			show := func(found []doctor.Finding) error {
 				return showFindings(cmd.OutOrStdout(), output, cfg, append(denied, found...))
 			}
-			if cfg.Node.Witness {
-				return failed(show(doctor.ExamineWitness(ctx, cfg)))
-			}
-			if _, err := exec.LookPath("docker"); err == nil && running.Addr == "" { // absent inside the node's container
-				if running.Addr, running.TLSServerName, err = setup.FindContainer(ctx, container.Docker, cfg, effective.File, running.CommandConfig); err != nil {
-					return failed(err)
-				}
-			}
-			bc, err := running.ConfigIfMigrationPending(ctx, cfg)
-			if err != nil {
-				return err
-			}
-			if bc == nil {
-				found, err := doctor.Examine(ctx, cfg, others, running.CommandConfig)
-				if err != nil {
-					return failed(err)
-				}
-				return failed(show(append(doctor.ExamineBrokerUnit(cfg, effective.File), found...)))
-			}
-			running.InContainer = setup.MovesContainer(cfg, effective.File)
-			running.CheckCutOff = func(ctx context.Context) error { return tryCutOff(ctx, effective) }
-			found, err := running.ExamineBeforeMigration(ctx, cfg, *bc, cmd.ErrOrStderr())
-			return failed(cmp.Or(err, show(found)))
+			return examineMachine(ctx, cmd, effective, &running, others, show)
 		},
 	}
 	configFlag(cmd, ownFileUsage)
@@ -111,6 +89,35 @@ func doctorCommand() *cobra.Command {
 		"broker, as lockstep migrate and move.sh do")
 	outputFlag(cmd, &output)
 	return cmd
+}
+
+// examineMachine examines a witness, a broker before its migration, or a node, whichever the machine has.
+func examineMachine(ctx context.Context, cmd *cobra.Command, effective configs.Effective, running *doctor.RunningBroker, others []string,
+	show func([]doctor.Finding) error) (err error) {
+	cfg := effective.Config
+	if cfg.Node.Witness {
+		return failed(show(doctor.ExamineWitness(ctx, cfg)))
+	}
+	if _, err := exec.LookPath("docker"); err == nil && running.Addr == "" { // absent inside the node's container
+		if running.Addr, running.TLSServerName, err = setup.FindContainer(ctx, container.Docker, cfg, effective.File, running.CommandConfig); err != nil {
+			return failed(err)
+		}
+	}
+	bc, err := running.ConfigIfMigrationPending(ctx, cfg)
+	if err != nil {
+		return err
+	}
+	if bc == nil {
+		found, err := doctor.Examine(ctx, cfg, others, running.CommandConfig)
+		if err != nil {
+			return failed(err)
+		}
+		return failed(show(append(doctor.ExamineBrokerUnit(cfg, effective.File), found...)))
+	}
+	running.InContainer = setup.MovesContainer(cfg, effective.File)
+	running.CheckCutOff = func(ctx context.Context) error { return tryCutOff(ctx, effective) }
+	found, err := running.ExamineBeforeMigration(ctx, cfg, *bc, cmd.ErrOrStderr())
+	return failed(cmp.Or(err, show(found)))
 }
 
 // showFindings returns errFindings if one of them is an error.

@@ -13,6 +13,7 @@ import (
 
 	"lockstep/internal/admin"
 	"lockstep/internal/adopt/exchange"
+	"lockstep/internal/ops/display"
 	"lockstep/internal/sys/progress"
 	"lockstep/internal/sys/watch"
 )
@@ -143,7 +144,7 @@ func (s *exchangeStep) run(ctx context.Context, cmd *cobra.Command, client *admi
 // printStatus shows how far the cluster had come when the wait ended. The command fails with the node's own reason anyway.
 func (s *exchangeStep) printStatus(ctx context.Context, cmd *cobra.Command, client *admin.Client) {
 	if st, _, err := client.Status(ctx, s.addr); err == nil {
-		_ = printStatus(cmd.OutOrStdout(), &st)
+		_ = display.Status(cmd.OutOrStdout(), &st)
 	}
 }
 

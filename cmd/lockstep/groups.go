@@ -11,6 +11,7 @@ import (
 
 	"lockstep/internal/admin"
 	"lockstep/internal/admin/inventory"
+	"lockstep/internal/ops/display"
 )
 
 func groupsCommand() *cobra.Command {
@@ -40,7 +41,7 @@ Lag is calculated as in Kafka's tools. A partition without a committed offset ha
 }
 
 func printGroupList(w io.Writer, list inventory.GroupList) error {
-	table := newTable(w, "GROUP\tTYPE\tSTATE\tMEMBERS\tLAG")
+	table := display.NewTable(w, "GROUP\tTYPE\tSTATE\tMEMBERS\tLAG")
 	for _, g := range list.Groups {
 		lag := orUnknown(g.Lag)
 		if g.OffsetCount != nil && *g.OffsetCount == 0 {
@@ -66,7 +67,7 @@ func printGroupMembers(w io.Writer, members []inventory.Member) error {
 		return nil
 	}
 
-	table := newTable(w, "\nMEMBER\tINSTANCE-ID\tCLIENT-ID\tHOST\tPARTITIONS")
+	table := display.NewTable(w, "\nMEMBER\tINSTANCE-ID\tCLIENT-ID\tHOST\tPARTITIONS")
 	for _, m := range members {
 		instance := "-"
 		if m.InstanceID != "" {
@@ -87,7 +88,7 @@ func printGroupPartitions(w io.Writer, g inventory.GroupDetail) error {
 		ids[i] = asText(m.ID)
 	}
 
-	table := newTable(w, "\nTOPIC\tPARTITION\tOFFSET\tLOG-START\tLOG-END\tLAG\tMEMBER")
+	table := display.NewTable(w, "\nTOPIC\tPARTITION\tOFFSET\tLOG-START\tLOG-END\tLAG\tMEMBER")
 	for _, p := range g.Partitions {
 		offset := orUnknown(p.Offset)
 		lag := orUnknown(p.Lag)
@@ -102,7 +103,7 @@ func printGroupPartitions(w io.Writer, g inventory.GroupDetail) error {
 		}
 
 		fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\t%s\t%s\n", asText(p.Topic), p.Partition, offset,
-			orUnknown(p.StartOffset), orUnknown(p.EndOffset), lag, dash(strings.Join(members, " ")))
+			orUnknown(p.StartOffset), orUnknown(p.EndOffset), lag, display.Dash(strings.Join(members, " ")))
 	}
 	return table.Flush()
 }

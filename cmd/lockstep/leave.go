@@ -13,6 +13,7 @@ import (
 
 	"lockstep/internal/admin"
 	"lockstep/internal/adopt"
+	"lockstep/internal/ops/display"
 )
 
 // errIncompleteLeave ends leave with exit code 1. The output names the nodes and consumer groups.
@@ -130,7 +131,7 @@ func printLeave(w io.Writer, reports map[int32]adopt.LeaveReport, o adopt.LeaveR
 }
 
 func tableLeave(w io.Writer, reports map[int32]adopt.LeaveReport, backup bool) error {
-	t := newTable(w, "BROKER OF\tGROUPS\tOFFSETS\tMISSING PARTITIONS")
+	t := display.NewTable(w, "BROKER OF\tGROUPS\tOFFSETS\tMISSING PARTITIONS")
 	ids := slices.Sorted(maps.Keys(reports))
 	for _, id := range ids {
 		fmt.Fprintf(t, "node %d\t%d\t%d\t%d\n", id, reports[id].Groups, reports[id].Offsets, reports[id].Missing)

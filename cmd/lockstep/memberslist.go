@@ -12,6 +12,7 @@ import (
 
 	"lockstep/internal/admin"
 	"lockstep/internal/cluster/status"
+	"lockstep/internal/ops/display"
 )
 
 func membersListCommand() *cobra.Command {
@@ -43,7 +44,7 @@ their ids. docs/operating/status.md explains each column.`,
 
 func printMembers(w io.Writer, ms []status.Member) error {
 	file, isFile := w.(*os.File)
-	t := newTable(w, membersHeader(isFile && term.IsTerminal(int(file.Fd()))))
+	t := display.NewTable(w, membersHeader(isFile && term.IsTerminal(int(file.Fd()))))
 
 	for i := range ms {
 		m := &ms[i]
@@ -53,8 +54,8 @@ func printMembers(w io.Writer, ms []status.Member) error {
 		}
 
 		lag, incomplete := memberCounts(m)
-		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", m.ID, memberState(m), alive, dash(m.Raft), dash(shortID(m.Incarnation)),
-			dash(idList(m.Leads)), dash(idList(m.Votes)), dash(idList(m.Learns)), lag, incomplete, dash(memberProblem(m)))
+		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", m.ID, memberState(m), alive, display.Dash(m.Raft), display.Dash(display.ShortID(m.Incarnation)),
+			display.Dash(display.IDList(m.Leads)), display.Dash(display.IDList(m.Votes)), display.Dash(display.IDList(m.Learns)), lag, incomplete, display.Dash(memberProblem(m)))
 	}
 	return t.Flush()
 }

@@ -1,16 +1,11 @@
 package main
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
-	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
-
-	"lockstep/internal/sys/words"
 )
 
 // Values of --output.
@@ -44,15 +39,3 @@ func printWarnings(cmd *cobra.Command, warnings []string) {
 		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", w)
 	}
 }
-
-// newTable begins a table whose cells are separated by tabs. The caller flushes it.
-func newTable(w io.Writer, header string) *tabwriter.Writer {
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, header)
-	return t
-}
-
-// idList joins the ids of nodes or groups with commas.
-func idList[T int32 | uint32](ids []T) string { return strings.Join(words.Each(ids), ",") }
-
-func dash(s string) string { return cmp.Or(s, "-") }

@@ -13,6 +13,7 @@ import (
 
 	"lockstep/internal/admin"
 	"lockstep/internal/cluster/controller"
+	"lockstep/internal/ops/display"
 	"lockstep/internal/sys/progress"
 	"lockstep/internal/sys/watch"
 )
@@ -62,12 +63,12 @@ you add later get no Raft group until the next rebalance.`,
 }
 
 func printPlacement(w io.Writer, r *controller.PlacementReport) error {
-	t := newTable(w, "GROUP\tNODES\tTHEN\tCOPIES")
+	t := display.NewTable(w, "GROUP\tNODES\tTHEN\tCOPIES")
 	for i := range r.Groups {
 		g := &r.Groups[i]
 		then := "the same"
 		if g.Again || g.Moving {
-			then = idList(g.Target)
+			then = display.IDList(g.Target)
 		}
 		var copies []int32
 		for _, id := range g.Target {
@@ -75,7 +76,7 @@ func printPlacement(w io.Writer, r *controller.PlacementReport) error {
 				copies = append(copies, id)
 			}
 		}
-		fmt.Fprintf(t, "%d\t%s\t%s\t%s\n", g.Group, dash(idList(g.Votes)), then, dash(idList(copies)))
+		fmt.Fprintf(t, "%d\t%s\t%s\t%s\n", g.Group, display.Dash(display.IDList(g.Votes)), then, display.Dash(display.IDList(copies)))
 	}
 	return t.Flush()
 }
@@ -114,7 +115,7 @@ func moveNext(ctx context.Context, client *admin.Client, addr string, r *control
 		g := &r.Groups[i]
 		switch {
 		case g.Moving:
-			status = fmt.Sprintf("Raft group %d is moving to nodes %s: nodes %s vote, %s copy", g.Group, idList(g.Placed), dash(idList(g.Votes)), dash(idList(g.Learns)))
+			status = fmt.Sprintf("Raft group %d is moving to nodes %s: nodes %s vote, %s copy", g.Group, display.IDList(g.Placed), display.Dash(display.IDList(g.Votes)), display.Dash(display.IDList(g.Learns)))
 		case !g.Again:
 			done++
 		case next == nil:
@@ -124,6 +125,6 @@ func moveNext(ctx context.Context, client *admin.Client, addr string, r *control
 	if status != "" || next == nil {
 		return done, status, nil
 	}
-	status = fmt.Sprintf("Raft group %d is assigned to nodes %s", next.Group, idList(next.Target))
+	status = fmt.Sprintf("Raft group %d is assigned to nodes %s", next.Group, display.IDList(next.Target))
 	return done, status, client.PlaceGroup(ctx, addr, next.Group, next.Target, next.Since)
 }

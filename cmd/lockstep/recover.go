@@ -12,6 +12,7 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/node"
+	"lockstep/internal/ops/display"
 	"lockstep/internal/replica/offsetgap"
 )
 
@@ -130,7 +131,7 @@ func recoverNode(cfg configs.Config, options node.RecoverOptions, output string,
 		return json.NewEncoder(w).Encode(r)
 	}
 	fmt.Fprintf(w, "node %d is a cluster of its own now, recovery number %d; start it again\n\n", cfg.Node.ID, r.Number)
-	t := newTable(w, "GROUP\tLAST INDEX\tLAST TERM\tSNAPSHOT\tVOTERS BEFORE")
+	t := display.NewTable(w, "GROUP\tLAST INDEX\tLAST TERM\tSNAPSHOT\tVOTERS BEFORE")
 	for _, g := range r.Groups {
 		fmt.Fprintf(t, "%d\t%d\t%d\t%d\t%d\n", g.Group, g.LastIndex, g.LastTerm, g.SnapshotIndex, g.Servers)
 	}

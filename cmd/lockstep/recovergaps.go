@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/internal/node"
+	"lockstep/internal/ops/display"
 	"lockstep/internal/replica/offsetgap"
 )
 
@@ -60,7 +61,7 @@ func printGaps(w io.Writer, plan offsetgap.Plan) error {
 	if len(plan.Topics) == 0 {
 		return nil
 	}
-	t := newTable(w, "TOPIC\tPARTITIONS\tSHORTEST GAP\tLONGEST GAP")
+	t := display.NewTable(w, "TOPIC\tPARTITIONS\tSHORTEST GAP\tLONGEST GAP")
 	firstNew := make(map[string][]int64)
 	for _, topic := range plan.Topics {
 		firstNew[topic.Name] = topic.FirstNewOffsets
@@ -69,7 +70,7 @@ func printGaps(w io.Writer, plan offsetgap.Plan) error {
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	if err := printFirstNewOffsets(w, firstNew); err != nil {
+	if err := display.FirstNewOffsets(w, firstNew); err != nil {
 		return err
 	}
 

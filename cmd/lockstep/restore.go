@@ -14,6 +14,7 @@ import (
 
 	"lockstep/internal/admin"
 	"lockstep/internal/backup/restore"
+	"lockstep/internal/ops/display"
 	"lockstep/internal/sys/progress"
 	"lockstep/internal/sys/watch"
 )
@@ -22,8 +23,6 @@ const (
 	restorePollEvery = 100 * time.Millisecond
 	// restorePatience is how long the command waits for a node that is down or makes no progress.
 	restorePatience = 5 * time.Minute
-	// plannedTopics is how many topics the printed plan lists.
-	plannedTopics = 50
 )
 
 // restoreFlags are a restore request as it is typed.
@@ -219,7 +218,7 @@ func (f *restoreFlags) showPlans(ctx context.Context, cmd *cobra.Command, client
 		if i > 0 && f.output != outputJSON {
 			fmt.Fprintln(cmd.OutOrStdout())
 		}
-		if err := cmp.Or(printResult(cmd.OutOrStdout(), f.output, plan, printPlan), plan.Refusal()); err != nil {
+		if err := cmp.Or(printResult(cmd.OutOrStdout(), f.output, plan, display.RestorePlan), plan.Refusal()); err != nil {
 			return nil, err
 		}
 		if !plan.AlreadyRestored {

@@ -248,7 +248,7 @@ func TestLostRestoreOfATopicInUseIsRepeated(t *testing.T) {
 	c.startBroker(2, c.firstBrokerDir(2))
 	c.start(2)
 	c.shown(1, "that the name is free", func(v *proxy.View) bool { return !v.Awaits("orders") })
-	c.awaitHealthy()
+	c.awaitOutput(3, statusCommand, nil, 0, `a restore has deleted topic orders and has not finished`)
 	createAndWrite("third")
 
 	c.prints(1, restoreCommand, []string{"orders", "--yes"}, 0, `0 to 3 become 3 to 6`, `0 to 2 become 7 to 9`)

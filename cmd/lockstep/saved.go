@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/internal/admin"
+	"lockstep/internal/ops/display"
 	"lockstep/internal/replica/saved"
 )
 
@@ -51,7 +52,7 @@ func printSaved(w io.Writer, entries []saved.Entry) error {
 		return err
 	}
 
-	t := newTable(w, "PARTITION\tRECORDS\tPRODUCED\tBYTES\tSAVED\tFOLDER IN DATA_DIR")
+	t := display.NewTable(w, "PARTITION\tRECORDS\tPRODUCED\tBYTES\tSAVED\tFOLDER IN DATA_DIR")
 	for _, e := range entries {
 		fmt.Fprintf(t, "%s/%d\t%d\t%d\t%d\t%s\t%s\n", e.Topic, e.Partition, e.Records, e.Produced, e.Bytes,
 			e.Saved.UTC().Format(time.RFC3339), path.Join(saved.Folder, e.ID))

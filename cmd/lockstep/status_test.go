@@ -18,6 +18,7 @@ import (
 	"lockstep/internal/cluster/diskspace"
 	"lockstep/internal/cluster/safety"
 	"lockstep/internal/cluster/status"
+	"lockstep/internal/ops/display"
 	"lockstep/internal/replica/repair"
 	"lockstep/internal/sys/finding"
 )
@@ -129,7 +130,7 @@ func TestStatusOfAnUnhealthyCluster(t *testing.T) {
 	}
 	st.Nodes[0].Problem = "kept out"
 	st.Safety = safety.Report{Tolerates: -1}
-	if got := tolerance(&st); !strings.Contains(got, "1/3 nodes, no majority") {
+	if got := display.Tolerance(&st); !strings.Contains(got, "1/3 nodes, no majority") {
 		t.Errorf("one node of three: %s", got)
 	}
 }

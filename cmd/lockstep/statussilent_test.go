@@ -10,6 +10,7 @@ import (
 
 	"lockstep/internal/cluster/safety"
 	"lockstep/internal/cluster/status"
+	"lockstep/internal/ops/display"
 	"lockstep/internal/sys/finding"
 )
 
@@ -37,7 +38,7 @@ func TestOutsiderDoesNotJudgeTheCluster(t *testing.T) {
 	st := status.Cluster{NodeID: 2, Groups: []status.Group{{}}, Safety: safety.Report{Tolerates: -1},
 		Nodes: []status.Node{{ID: 1}, {ID: 2, Alive: true, Problem: "its data_dir is new", ProblemKind: finding.WrongDataDir}, {ID: 3}}}
 
-	if got := tolerance(&st); got != "this node takes no part: ask another" {
+	if got := display.Tolerance(&st); got != "this node takes no part: ask another" {
 		t.Errorf("the headline has %q", got)
 	}
 	if got := st.StateOf(&st.Nodes[2]); got != "not known to node 2" {
@@ -45,7 +46,7 @@ func TestOutsiderDoesNotJudgeTheCluster(t *testing.T) {
 	}
 
 	st.Nodes = st.Nodes[1:2]
-	if got := tolerance(&st); got != "this node takes no part yet" {
+	if got := display.Tolerance(&st); got != "this node takes no part yet" {
 		t.Errorf("the headline of the only node has %q", got)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"lockstep/internal/cluster/status"
+	"lockstep/internal/ops/display"
 	"lockstep/internal/sys/finding"
 	"lockstep/transport"
 )
@@ -16,7 +17,7 @@ func TestScriptsDoNotTakeTheSummaryForATable(t *testing.T) {
 	st.Nodes[1] = status.Node{ID: 2, Absence: &status.Absence{Seconds: 58, Fault: transport.FaultRefused, Reason: "a\n2 b\x1b[2J"}}
 
 	var out strings.Builder
-	if err := printSummary(&out, &st); err != nil {
+	if err := display.Summary(&out, &st); err != nil {
 		t.Fatal(err)
 	}
 
@@ -39,7 +40,7 @@ func TestTheManualExplainsEveryColumn(t *testing.T) {
 	}
 
 	var out strings.Builder
-	if err := printStatus(&out, new(sampleStatus())); err != nil {
+	if err := display.Status(&out, new(sampleStatus())); err != nil {
 		t.Fatal(err)
 	}
 

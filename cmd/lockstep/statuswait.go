@@ -9,6 +9,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/admin"
 	"lockstep/internal/cluster/status"
+	"lockstep/internal/ops/display"
 	"lockstep/internal/sys/finding"
 	"lockstep/internal/sys/progress"
 	"lockstep/internal/sys/watch"
@@ -64,7 +65,7 @@ func (s *seenStatus) print(w io.Writer, output string) error {
 	case output == outputJSON:
 		return writePrintable(w, s.raw)
 	}
-	return printStatus(w, &s.Cluster)
+	return display.Status(w, &s.Cluster)
 }
 
 // awaitHealthy waits until nodes and replicas are well and nothing is copied, and prints the status. It fails when the wait is over.
@@ -140,7 +141,7 @@ func (f *statusFlags) unfinished(st *status.Cluster) (percent int64, what string
 			return 100 * r.Bytes / max(r.Total, r.Bytes, 1), fmt.Sprintf("node %d restores from the backup", n.ID)
 		}
 		if n.Recovery != nil && n.Recovery.Copy != nil {
-			return int64(n.Recovery.Copy.Percent), fmt.Sprintf("node %d copies %s", n.ID, copyText(n.Recovery.Copy))
+			return int64(n.Recovery.Copy.Percent), fmt.Sprintf("node %d copies %s", n.ID, display.CopyProgress(n.Recovery.Copy))
 		}
 	}
 

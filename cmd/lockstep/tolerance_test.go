@@ -8,6 +8,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/cluster/safety"
 	"lockstep/internal/cluster/status"
+	"lockstep/internal/ops/display"
 	"lockstep/internal/sys/finding"
 )
 
@@ -21,7 +22,7 @@ func TestHeadlineSaysHowManyNodesMayFail(t *testing.T) {
 	} {
 		st := healthyStatus()
 		st.Safety = counted
-		if got := tolerance(&st); got != want {
+		if got := display.Tolerance(&st); got != want {
 			t.Errorf("%+v: %s", counted, got)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"lockstep/internal/admin"
 	"lockstep/internal/admin/inventory"
+	"lockstep/internal/ops/display"
 	"lockstep/internal/sys/progress"
 )
 
@@ -39,9 +40,9 @@ and "-" means none.`,
 }
 
 func printTopicList(w io.Writer, list inventory.TopicList) error {
-	table := newTable(w, "TOPIC\tPARTITIONS\tSIZE\tRECORDS/S\tRAFT-GROUPS\tLEADERS\tCOMPLETE\tPROBLEM")
+	table := display.NewTable(w, "TOPIC\tPARTITIONS\tSIZE\tRECORDS/S\tRAFT-GROUPS\tLEADERS\tCOMPLETE\tPROBLEM")
 	for _, t := range list.Topics {
-		leaders := cmp.Or(idList(t.Leaders), leaderCell(nil, list.Origin))
+		leaders := cmp.Or(display.IDList(t.Leaders), leaderCell(nil, list.Origin))
 		complete := fmt.Sprint(t.CompleteCount)
 		problem := topicProblem(t)
 		if list.Stale { // the nodes that it cannot reach may be fine
@@ -50,7 +51,7 @@ func printTopicList(w io.Writer, list inventory.TopicList) error {
 		}
 
 		fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\t%s\t%s/%d\t%s\n", asText(t.Name), t.PartitionCount, sizeCell(t.SizeBytes),
-			rateCell(t.RecordsPerSecond), idList(t.RaftGroups), leaders, complete, t.ReplicaCount, problem)
+			rateCell(t.RecordsPerSecond), display.IDList(t.RaftGroups), leaders, complete, t.ReplicaCount, problem)
 	}
 	return table.Flush()
 }
@@ -72,15 +73,15 @@ func printTopicDetail(w io.Writer, t inventory.TopicDetail) error {
 		return err
 	}
 
-	table := newTable(w, "\nPARTITION\tRAFT-GROUP\tLEADER\tREPLICAS\tCOMPLETE\tLOG-START\tLOG-END\tSIZE\tRECORDS/S")
+	table := display.NewTable(w, "\nPARTITION\tRAFT-GROUP\tLEADER\tREPLICAS\tCOMPLETE\tLOG-START\tLOG-END\tSIZE\tRECORDS/S")
 	for _, p := range t.Partitions {
-		complete := dash(idList(p.Complete))
+		complete := display.Dash(display.IDList(p.Complete))
 		if t.Stale {
 			complete = unknownCell
 		}
 
 		fmt.Fprintf(table, "%d\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", p.Partition, p.RaftGroup, leaderCell(p.Leader, t.Origin),
-			dash(idList(p.Replicas)), complete, orUnknown(p.StartOffset), orUnknown(p.EndOffset),
+			display.Dash(display.IDList(p.Replicas)), complete, orUnknown(p.StartOffset), orUnknown(p.EndOffset),
 			sizeCell(p.SizeBytes), rateCell(p.RecordsPerSecond))
 	}
 	return table.Flush()

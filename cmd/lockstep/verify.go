@@ -12,6 +12,7 @@ import (
 
 	"lockstep/internal/admin"
 	"lockstep/internal/cluster/status"
+	"lockstep/internal/ops/display"
 	"lockstep/internal/ops/verify"
 	"lockstep/internal/sys/progress"
 )
@@ -61,10 +62,10 @@ func runVerify(ctx context.Context, client *admin.Client, cfg verify.Config, out
 }
 
 func printReport(w io.Writer, r *verify.Report) error {
-	t := newTable(w, "TOPIC\tPARTITION\tOFFSETS\tBATCHES\tDIGEST\tNODES\tRESULT")
+	t := display.NewTable(w, "TOPIC\tPARTITION\tOFFSETS\tBATCHES\tDIGEST\tNODES\tRESULT")
 	for _, p := range r.Partitions {
 		fmt.Fprintf(t, "%s\t%d\t%d..%d\t%d\t%s\t%s\t%s\n", p.Topic, p.Partition, p.Start, p.End, p.Batches,
-			dash(p.Digest), dash(idList(p.Nodes)), p.Result)
+			display.Dash(p.Digest), display.Dash(display.IDList(p.Nodes)), p.Result)
 	}
 	if err := t.Flush(); err != nil {
 		return err

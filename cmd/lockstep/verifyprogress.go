@@ -5,28 +5,15 @@ import (
 	"time"
 
 	"lockstep/internal/cluster/status"
+	"lockstep/internal/ops/display"
 	"lockstep/internal/replica/repair"
-	"lockstep/internal/sys/progress"
 	"lockstep/internal/sys/watch"
 )
-
-// scrubText returns how much of a node's replicas is scrubbed.
-func scrubText(s repair.ScrubStatus) string {
-	if s.Awaited != nil {
-		return "scrubbing: " + s.Awaited.String()
-	}
-
-	text := fmt.Sprintf("%d/%d partitions", s.Verified, s.Partitions)
-	if s.OldestPassSeconds > 0 {
-		text += fmt.Sprintf(", oldest pass %s ago", progress.Seconds(float64(s.OldestPassSeconds)))
-	}
-	return text
-}
 
 // exchangeProgress describes the copy or else the slowest scrub. what is empty if there is neither.
 func exchangeProgress(st *status.Cluster) (percent float64, what string) {
 	if n := st.AskedNode(); n.Recovery != nil && n.Recovery.Copy != nil {
-		return n.Recovery.Copy.Percent, "the broker copies " + copyText(n.Recovery.Copy)
+		return n.Recovery.Copy.Percent, "the broker copies " + display.CopyProgress(n.Recovery.Copy)
 	}
 
 	var slowest *repair.VerifyProgress

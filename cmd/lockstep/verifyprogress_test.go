@@ -7,6 +7,7 @@ import (
 
 	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/status"
+	"lockstep/internal/ops/display"
 	"lockstep/internal/replica/repair"
 )
 
@@ -20,7 +21,7 @@ func TestProgressOfVerification(t *testing.T) {
 		t.Error(got)
 	}
 
-	if got := scrubText(repair.ScrubStatus{Partitions: 9, Verified: 4, OldestPassSeconds: 7200}); got != "4/9 partitions, oldest pass 2 h ago" {
+	if got := display.ScrubProgress(repair.ScrubStatus{Partitions: 9, Verified: 4, OldestPassSeconds: 7200}); got != "4/9 partitions, oldest pass 2 h ago" {
 		t.Error(got)
 	}
 }

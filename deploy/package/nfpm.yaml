@@ -40,8 +40,10 @@ contents:
   - src: deploy/package/sysusers.conf
     dst: /usr/lib/sysusers.d/lockstep.conf
     file_info: {mode: 0644}
+  # This file must never change, or dpkg would ask those who have edited it.
   - src: deploy/package/needrestart.conf
     dst: /etc/needrestart/conf.d/lockstep.conf
+    type: config|noreplace
     file_info: {mode: 0644}
     packager: deb
   - src: bin/package/tree/man

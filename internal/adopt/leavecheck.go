@@ -12,6 +12,9 @@ func (a *Adopter) CheckLeave(ctx context.Context, awaitRecords func(context.Cont
 	ctx, cancel := stall.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
 
+	if err := a.checkNoRestore(); err != nil {
+		return LeaveReport{Error: err.Error()}
+	}
 	if awaitRecords != nil {
 		if err := a.checkSettled(ctx, awaitRecords); err != nil {
 			return LeaveReport{Error: err.Error()}

@@ -117,6 +117,36 @@ func (a *Adopter) endAbandonedPauses(ctx context.Context) {
 	}
 }
 
+// unfinishedRestores names the topics that a restore has deleted, and not written again.
+func (a *Adopter) unfinishedRestores() (names []string) {
+	a.node.Catalog().Read(func(g *fsm.Group) {
+		for _, deleted := range g.Catalog.UnfinishedRestores() {
+			names = append(names, deleted.Name)
+		}
+	})
+	return slices.Compact(slices.Sorted(slices.Values(names)))
+}
+
+// RestoreFindings warns of records that only the backup has, and that no node is restoring. Only the catalog's leader does.
+func (a *Adopter) RestoreFindings() (all []finding.Finding) {
+	if a.node.Catalog().Leading.Get() == nil || a.anyRestores() {
+		return nil
+	}
+	for _, name := range a.unfinishedRestores() {
+		all = append(all, finding.New(finding.Restoring, "a restore has deleted topic %s and has not finished, so only the backup has its records", name).
+			WithNext("run lockstep restore %s before backup.keep has passed", name))
+	}
+	return all
+}
+
+// checkNoRestore keeps a cluster from ending while the brokers may lack a topic that was in use.
+func (a *Adopter) checkNoRestore() error {
+	if a.anyRestores() {
+		return errors.New("a restore is not finished: wait for it, or run lockstep restore --cancel at its node")
+	}
+	return nil
+}
+
 // NameTaken reports whether the catalog has a topic of that name. Any goroutine.
 func (a *Adopter) NameTaken(name string) bool { return a.node.TopicNamed(name) != nil }
 

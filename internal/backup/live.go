@@ -132,6 +132,8 @@ func (c *Catalog) setOffsets(offsets []format.Entry[format.GroupTP, format.Offse
 // errReplacing postpones a point that would have neither the old topic nor the new one, and would yet be complete.
 var errReplacing = errors.New("lockstep rebuild is adopting a topic again")
 
+var errNoLeader = errors.New("it has no leader")
+
 var errNotInitialized = errors.New("the cluster has not begun yet, or the broker has not reported its default topic configs")
 
 // copyCatalog returns the part of a point's state that comes from the catalog. term is clientview.Published.HighestTerm.
@@ -181,7 +183,7 @@ func (l *Live) Logs(ctx context.Context) (all map[fsm.TP]Log, lastErr error) {
 	logs, errs := peercall.AskAll(groups, func(group int32) ([]Log, error) {
 		switch leader := published.Leaders[group]; {
 		case leader <= 0:
-			return nil, errors.New("it has no leader")
+			return nil, errNoLeader
 		case leader == l.Self:
 			return l.groupLogs(ctx, uint32(group))
 		default:

@@ -16,6 +16,9 @@ import (
 	"lockstep/kafkawire"
 )
 
+// runsPerPointBits leaves room for more runs than a partition can begin for each point.
+const runsPerPointBits = 16
+
 // readTimeout bounds one read of a broker.
 const readTimeout = 5 * time.Second
 
@@ -38,6 +41,10 @@ func (p *pointWriter) beginPartition(at format.TP) int64 {
 	part, known := p.state.Partitions[at]
 	defer func() { p.state.Partitions[at] = part }()
 	log, hasLog := p.c.logs[fsm.TP(at)]
+	if !known && p.g.progress.state.Excluded[p.state.Topics[at.Topic].Name] {
+		// The generation may have runs from before the topic was left out, and no longer knows which of their transactions aborted.
+		part.Run = uint64(p.g.last.Number) << runsPerPointBits
+	}
 	if part.FullyStored = false; !hasLog {
 		return 0
 	}

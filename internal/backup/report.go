@@ -35,13 +35,13 @@ func (u *Uploader) updateReport(change func(*Report)) {
 	u.report.Set(r)
 }
 
-// startupRounds is how many rounds may fail with errNotInitialized before that is reported as a problem.
+// startupRounds is how many rounds may find the cluster still starting before that is reported as a problem.
 const startupRounds = 3
 
 // reportOutcome updates the report with a round's outcome.
 func (u *Uploader) reportOutcome(o *outcome) {
 	problem, otherGenerations := errorText(cmp.Or(o.storeErr, o.readErr)), []string(nil)
-	if errors.Is(o.readErr, errNotInitialized) && o.round <= startupRounds {
+	if starts := errors.Is(o.readErr, errNotInitialized) || errors.Is(o.readErr, errNoLeader); starts && o.storeErr == nil && o.round <= startupRounds {
 		problem = ""
 	}
 	if u.session != nil {

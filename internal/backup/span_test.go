@@ -1,9 +1,11 @@
 package backup
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -69,5 +71,74 @@ func (w *world) wantRecordsOf(a *archive.Archive, point format.Name, at format.T
 		if !slices.Contains(got, r) {
 			w.t.Fatalf("%v lacks %v, which the point %s has", at, r, point)
 		}
+	}
+}
+
+// excludingCluster leaves the topic plain out while on is set.
+type excludingCluster struct {
+	*world
+	on bool
+}
+
+func (e *excludingCluster) Catalog(ctx context.Context) (*Catalog, error) {
+	c, err := e.world.Catalog(ctx)
+	c.setOffsets(nil, func(topic string) bool { return e.on && topic == "plain" })
+	return c, err
+}
+
+func TestTopicThatWasLeftOutReturnsWithoutAbortedRecords(t *testing.T) {
+	for seed := range uint64(4) {
+		w := newWorld(t, seed)
+		_, a := newMemoryStore()
+		cluster := &excludingCluster{world: w}
+		var last format.Name
+		w.simulate(func(*testing.T) {
+			u := newUploader(a, cluster)
+			for i := range 12 {
+				cluster.on = i == 9
+				w.steps(25)
+				last = w.catchUp(u).point
+			}
+		})
+
+		s, got, err := restored(t.Context(), a, w.lastPoint(a))
+		at := format.TP{Topic: 1}
+		if want := w.want(fsm.TP(at), s.Partitions[at].Start, last.TimeMs); err != nil || !slices.Equal(got[at], want) {
+			t.Errorf("seed %d: got %v, %v, want %v", seed, got[at], err, want)
+		}
+	}
+}
+
+// Losses in quick succession are one mistake. Between others, the operator must choose.
+func TestPointBeforeTheLoss(t *testing.T) {
+	w := newWorld(t, 1)
+	_, a := newMemoryStore()
+	choose := func() (*archive.Choice, error) {
+		return a.Choose(t.Context(), archive.Selector{Topic: "plain", DefaultFolder: testFolder, InUse: archive.InUse{Topic: 1}})
+	}
+	var before format.Name
+	deleteRecords := func(after time.Duration, partitions ...int32) {
+		w.simulate(func(*testing.T) {
+			u := newUploader(a, w)
+			w.advanceTime(after)
+			for i, n := range partitions {
+				tp := fsm.TP{Topic: 1, Partition: n}
+				w.write(tp, nil)
+				if point := w.catchUp(u).point; i == 0 {
+					before = point
+				}
+				w.logs[tp].start = w.logs[tp].end.Offset
+				w.catchUp(u)
+			}
+		})
+	}
+
+	deleteRecords(0, 0, 1)
+	if c, err := choose(); err != nil || c.Chain[len(c.Chain)-1].ID != before.ID {
+		t.Fatalf("the point before the first deletion is not chosen: %v", err)
+	}
+	deleteRecords(20*time.Minute, 0)
+	if _, err := choose(); err == nil || strings.Count(err.Error(), "--at 2") != 2 {
+		t.Errorf("after another deletion: %v", err)
 	}
 }

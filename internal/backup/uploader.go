@@ -78,8 +78,14 @@ func New(cfg Config, a *archive.Archive, c Cluster) *Uploader {
 	u.maintainer.u, u.notes.tag.UploaderID = u, format.NewID()
 	u.report.Set(Report{IntervalMs: cfg.Interval.Milliseconds(), KeepMs: cfg.Keep.Milliseconds(), Key: a.KeyID(),
 		Excluded: announce.ExcludedTopics{Patterns: slices.Sorted(slices.Values(cfg.Exclude))}})
+	if a.KeyID() == "" {
+		u.updateReport(func(r *Report) { r.Turn = lastTurn })
+	}
 	return u
 }
+
+// lastTurn lets every node with a usable backup upload before this one.
+const lastTurn = 1 << 32
 
 // Run takes restore points and maintains the store until ctx ends. It returns at once if there is no interval.
 func (u *Uploader) Run(ctx context.Context) {

@@ -70,6 +70,9 @@ func (s *safeguards) openBackup() {
 		log.Error("the backup is not running", "error", err)
 		s.archive = archive.Unusable(err)
 		cfg = configs.Default().Backup
+		if s.n.cfg.Backup.Interval == 0 {
+			cfg.Interval = 0
+		}
 	} else if isDirectory {
 		s.archive.Store = store.NewLimitedDirectory(cfg.To, s.disk.BackupSpare)
 	}
@@ -194,6 +197,15 @@ type restoredInUse struct {
 
 func (u restoredInUse) MayDeleteTopics(ctx context.Context) (bool, error) {
 	return u.s.n.topics.MayDeleteTopics(ctx)
+}
+
+func (u restoredInUse) LogEnds(ctx context.Context) (map[fsm.TP]int64, error) {
+	logs, err := u.s.live.Logs(ctx)
+	ends := make(map[fsm.TP]int64, len(logs))
+	for tp, log := range logs {
+		ends[tp] = log.End
+	}
+	return ends, err
 }
 
 func (u restoredInUse) TakePoint(ctx context.Context, topic string) (string, error) {

@@ -30,7 +30,7 @@ func TestStartFilesReportOnlyWhatKeepsANodeAway(t *testing.T) {
 		"an invalid key":           {func(c *configs.Config) { c.Admin.TLS = invalid }, "admin.tls"},
 		"a missing token":          {func(c *configs.Config) { c.Admin.TokenFile = gone }, "token"},
 		"a missing SCRAM key":      {func(c *configs.Config) { c.SCRAM.KeyFile = gone }, "scram.key_file"},
-		"a missing backup key":     {func(c *configs.Config) { c.Backup.To, c.Backup.KeyFile = "/backup", gone }, "backup.key_file"},
+		"a missing backup key":     {func(c *configs.Config) { c.Backup.To, c.Backup.KeyFile = "/backup", gone }, ""},
 		"expired for Raft":         {func(c *configs.Config) { c.Raft.TLS = expired }, "raft.tls has expired"},
 		"expired for the operator": {func(c *configs.Config) { c.Admin.TLS = expired }, ""},
 		"missing S3 credentials": {func(c *configs.Config) {

@@ -18,7 +18,7 @@ import (
 // readElsewhere lists the settings that raftConfig, proxyConfig and controllerConfig do not pass on. Add a setting
 // here only together with a test of its effect.
 var readElsewhere = strings.Fields(`
-	acknowledge listener_security_protocol_map allowed_clients bootstrap_name floating.addresses floating.socket
+	backup.exclude acknowledge listener_security_protocol_map allowed_clients bootstrap_name floating.addresses floating.socket
 	ssl.cert_file ssl.key_file ssl.ca_file ssl.client_auth ssl.crl_file scram.key_file
 	broker.security_protocol broker.client_security_protocol broker.listeners
 	broker.client_certificates.server broker.client_certificates.ca_cert_file broker.client_certificates.ca_key_file

@@ -6,6 +6,7 @@
 //   - backupsetup implements backup enable. nodeunit asks systemd about the node, and yamlfile edits its configuration.
 //   - cutoff drops the packets of a broker's clients for the migration.
 //   - doctor and verify implement the commands of the same name, and roster implements members set.
+//   - display writes the status, plans and tables for people.
 //   - kafkaclient is the ordinary Kafka client of doctor, migrate and the demo.
 //
 // This folder may import admin, adopt, backup, broker, cluster, configs, floating, fsm, groups, kafkaconfig, kafkawire, node, proxy,

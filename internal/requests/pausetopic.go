@@ -16,7 +16,7 @@ import (
 // PauseTopic pauses a topic's producers, and returns the topic's revision once all its Raft groups have it. When it returns, no
 // transaction has records in the topic that is not completed.
 func (rq *Requests) PauseTopic(ctx context.Context, topic uint64) (revision uint64, err error) {
-	if revision, err = rq.setPause(ctx, topic, 0); err != nil {
+	if revision, err = rq.setPause(ctx, topic, 0, 0); err != nil {
 		return 0, err
 	}
 
@@ -24,26 +24,31 @@ func (rq *Requests) PauseTopic(ctx context.Context, topic uint64) (revision uint
 	var below uint64
 	rq.node.Catalog().Read(func(g *fsm.Group) { below = g.Catalog.Transactions.NextNumber(g.Recovery) })
 	for rq.hasTransactions(topic, below) {
-		if _, err := rq.setPause(ctx, topic, below); err != nil {
+		if revision, err = rq.setPause(ctx, topic, below, revision); err != nil {
 			return 0, err
 		}
 		for rq.hasTransactions(topic, below) {
 			if !watch.Pause(ctx, retryEvery) {
-				return 0, errors.New("a transaction that writes to the topic does not end: lockstep status shows the open ones")
+				return 0, errors.New("a transaction that writes to the topic does not end: kafka-transactions.sh lists the open ones")
 			}
 		}
-		if revision, err = rq.setPause(ctx, topic, 0); err != nil {
+		if revision, err = rq.setPause(ctx, topic, 0, revision); err != nil {
 			return 0, err
 		}
 	}
 	return revision, nil
 }
 
-func (rq *Requests) setPause(ctx context.Context, topic, transactionsBelow uint64) (revision uint64, err error) {
+// setPause begins a pause, or continues the one of the given revision. If that was ended in between, a later transaction may have
+// written to the topic.
+func (rq *Requests) setPause(ctx context.Context, topic, transactionsBelow, continues uint64) (revision uint64, err error) {
 	pause := &fsm.Pause{Node: rq.cfg.Self, TransactionsBelow: transactionsBelow}
 	r, err := rq.Submit(ctx, fsm.CatalogGroup, fsm.KindPauseTopic, fsm.PauseTopic{Topic: topic, Pause: pause})
 	if err != nil {
 		return 0, err
+	}
+	if continues != 0 && r.Revision != continues+1 {
+		return 0, errors.New("the pause was interrupted, or the topic's configs have changed")
 	}
 	return r.Revision, rq.awaitConfigured(ctx, topic, r.Revision)
 }

@@ -2,9 +2,11 @@ package archive
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -56,27 +58,41 @@ func sumOfStartOffsets(s *format.State, topic uint64) (sum int64) {
 	return sum
 }
 
+// loss is a series of moves of a topic's log start offsets, each within maxDeletionPause of the one before.
+type loss struct {
+	before  tip // the point that undoes it
+	offsets int64
+	lastMs  int64
+}
+
 // losses tracks when a topic has lost records while it existed.
 type losses struct {
 	starts          int64 // the highest sum of its log start offsets so far
-	beforeShortened tip   // the last point before its retention was last shortened
-	before          tip   // the point that undoes its last loss
+	beforeShortened tip   // the last point before its retention was shortened, until that has had an effect
+	all             []loss
 }
 
 // note takes an observation, and the topic's last restorable point before it.
 func (l *losses) note(previous, s observation, last tip) {
-	if s.id == previous.id && s.retention.mayKeepLessThan(previous.retention) {
+	if s.id == previous.id && s.retention.mayKeepLessThan(previous.retention) && l.beforeShortened.generation == nil {
 		l.beforeShortened = last
+	} else if s.id == previous.id && previous.retention.mayKeepLessThan(s.retention) && s.starts <= l.starts {
+		l.beforeShortened = tip{}
 	}
-	if s.starts <= l.starts {
+	removed := s.starts - l.starts
+	l.starts = max(l.starts, s.starts)
+	if removed <= 0 || last.generation == nil {
 		return
 	}
 
-	l.starts = s.starts
-	l.before = last
 	if l.beforeShortened.generation != nil {
-		l.before = l.beforeShortened
+		l.all = append(l.all, loss{before: l.beforeShortened})
+		l.beforeShortened = tip{}
+	} else if len(l.all) == 0 || s.TimeMs-l.all[len(l.all)-1].lastMs > maxDeletionPause.Milliseconds() {
+		l.all = append(l.all, loss{before: last})
 	}
+	l.all[len(l.all)-1].offsets += removed
+	l.all[len(l.all)-1].lastMs = s.TimeMs
 }
 
 // beforeLoss returns the last point before the topic in use lost records, and the topic that had the name then. It does not choose
@@ -84,26 +100,39 @@ func (l *losses) note(previous, s observation, last tip) {
 func (h *History) beforeLoss(name string, inUse InUse) (point tip, topic uint64, _ error) {
 	var options []string
 	for _, l := range h.Incarnations {
-		switch {
-		case l.Topic == inUse.Topic && l.losses.before.generation != nil:
-			point = l.losses.before
-			options = append(options, fmt.Sprintf("--at %s for the records that retention or DeleteRecords has removed", FormatTime(point.Time())))
-		case l.Topic < inUse.Topic && l.Points > 0 && !inUse.Adopted:
+		if l.Topic < inUse.Topic && l.Points > 0 && !inUse.Adopted {
 			point = l.lastPoint
+			topic = l.Topic
 			options = append(options, fmt.Sprintf("--at %s for the deleted topic that began at %s", FormatTime(l.Last), FormatTime(l.First)))
-		default:
+		}
+		if l.Topic != inUse.Topic {
 			continue
 		}
-		topic = l.Topic
+
+		// Ordinary retention causes many small losses, so a mistake is likely to be among the largest.
+		for _, lost := range slices.SortedStableFunc(slices.Values(l.losses.all), func(a, b loss) int { return cmp.Compare(b.offsets, a.offsets) }) {
+			point = lost.before
+			topic = l.Topic
+			options = append(options, fmt.Sprintf("--at %s for the %d offsets that were removed next, and all later ones", FormatTime(point.Time()), lost.offsets))
+		}
 	}
 
 	switch {
 	case len(options) > 1:
-		return point, 0, fmt.Errorf("topic %s has lost records more than once: pass %s", name, strings.Join(options, ", or "))
+		return point, 0, fmt.Errorf("topic %s has lost records more than once: pass %s", name, joinFirst(options, ", or "))
 	case len(options) == 1:
 		return point, topic, nil
 	case h.damage != nil:
 		return point, 0, fmt.Errorf("%w; %s", h.damage, damageAdvice)
 	}
 	return point, 0, ErrNothingLost
+}
+
+// EarlierTopics returns the restorable topics that had a topic's name before it.
+func (a *Archive) EarlierTopics(ctx context.Context, c *Choice, topic uint64) ([]*Incarnation, error) {
+	h, err := a.History(ctx, c.generations, c.State.Topics[topic].Name, c.Chain[len(c.Chain)-1].Time(), true)
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(h.Incarnations, func(l *Incarnation) bool { return l.Topic == topic || l.Points == 0 }), nil
 }

@@ -74,21 +74,15 @@ func Select(ctx context.Context, a *archive.Archive, w archive.Selector, names [
 		return nil, err
 	}
 
-	if err == nil {
-		var ids []uint64
-		for _, id := range slices.Sorted(maps.Keys(newest.State.Topics)) {
-			i, named := slices.BinarySearch(missing, newest.State.Topics[id].Name)
-			if named {
-				missing = slices.Delete(missing, i, i+1)
-			}
-			if named || len(names) == 0 {
-				ids = append(ids, id)
-			}
-		}
-		s.add(newest, ids)
-	}
 	if len(names) == 0 {
+		s.add(newest, slices.Sorted(maps.Keys(newest.State.Topics)))
 		return s, s.checkAll(ctx, a, newest, w)
+	}
+
+	if err == nil {
+		if missing, err = s.addNamed(ctx, a, newest, missing); err != nil {
+			return nil, err
+		}
 	}
 
 	for _, w.Topic = range missing {
@@ -99,6 +93,31 @@ func Select(ctx context.Context, a *archive.Archive, w archive.Selector, names [
 		s.add(c, []uint64{c.TopicID})
 	}
 	return s, nil
+}
+
+// addNamed adds those of the sorted names that a point has, and returns the others. It warns if a name had another topic before.
+func (s *Selection) addNamed(ctx context.Context, a *archive.Archive, c *archive.Choice, names []string) (missing []string, _ error) {
+	var ids []uint64
+	for _, id := range slices.Sorted(maps.Keys(c.State.Topics)) {
+		name := c.State.Topics[id].Name
+		i, named := slices.BinarySearch(names, name)
+		if !named {
+			continue
+		}
+		names = slices.Delete(names, i, i+1)
+		ids = append(ids, id)
+
+		earlier, err := a.EarlierTopics(ctx, c, id)
+		if err != nil {
+			return nil, err
+		}
+		for _, l := range earlier {
+			s.Warnings = append(s.Warnings, fmt.Sprintf("an earlier topic %s was deleted; unless it was restored since, only --at %s reads its records",
+				name, archive.FormatTime(l.Last)))
+		}
+	}
+	s.add(c, ids)
+	return names, nil
 }
 
 // checkAll warns of the topics that an export of all topics lacks.

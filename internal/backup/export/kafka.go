@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -25,8 +26,12 @@ const (
 	defaultBatchBytes = 1_000_012
 )
 
-// carriedConfigs are the configs that a new topic gets. Every Kafka knows them, and they decide which records it keeps.
-var carriedConfigs = []string{kafkaconfig.CleanupPolicy, kafkaconfig.RetentionMs, kafkaconfig.RetentionBytes, kafkaconfig.MaxMessageBytes}
+// carriedConfigs are the configs that a new topic gets. Every Kafka knows them, and they decide which records it takes.
+var carriedConfigs = []string{kafkaconfig.CleanupPolicy, kafkaconfig.MaxMessageBytes}
+
+// fixedConfigs keep the records' timestamps, and keep old records from expiring as they arrive.
+var fixedConfigs = []kmsg.CreateTopicsRequestTopicConfig{{Name: kafkaconfig.TimestampType, Value: new("CreateTime")},
+	{Name: kafkaconfig.RetentionMs, Value: new("-1")}, {Name: kafkaconfig.RetentionBytes, Value: new("-1")}}
 
 // Kafka is a Sink that produces each record to the same topic and partition of another cluster, with its timestamp. It creates the
 // topics that are missing.
@@ -96,8 +101,7 @@ func (k *Kafka) prepare(ctx context.Context, t Topic) error {
 }
 
 func (k *Kafka) create(ctx context.Context, t Topic) error {
-	topic := kmsg.CreateTopicsRequestTopic{Topic: t.Name, NumPartitions: t.Partitions, ReplicationFactor: -1,
-		Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: kafkaconfig.TimestampType, Value: new("CreateTime")}}}
+	topic := kmsg.CreateTopicsRequestTopic{Topic: t.Name, NumPartitions: t.Partitions, ReplicationFactor: -1, Configs: slices.Clone(fixedConfigs)}
 	for _, name := range carriedConfigs {
 		if value, set := t.Config[name]; set {
 			topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: &value})

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"lockstep/fsm/partlog"
+	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
 	"lockstep/kafkawire"
 )
@@ -41,8 +42,10 @@ func TestCompactKeepsTheLastRecords(t *testing.T) {
 	s := &format.State{Partitions: map[format.TP]format.Partition{at: {Start: 1, End: 13, Run: 1}}}
 	sections := []format.Section{
 		{TP: at, Run: 1, Batches: []kafkawire.Batch{tombstones(t, 0, 1, "zabc-ad"), tombstones(t, 7, 1, "ef")}},
-		{TP: at, Batches: []kafkawire.Batch{tombstones(t, 9, 1, "c")}}, // of another run
 		{TP: at, Run: 1, Batches: []kafkawire.Batch{tombstones(t, 10, 1, "b-bde")}},
+	}
+	if _, wanted := archive.SourceOf(nil, s).Run(at, 0); wanted {
+		t.Error("a section of another run would be replayed")
 	}
 	replay := func(l *Log) {
 		for _, section := range sections {

@@ -21,7 +21,7 @@ import (
 // nameState is what the cluster has under the name of the topic that is restored.
 type nameState struct {
 	live    *fsm.CatalogTopic // nil if no topic has the name
-	kafkaID [16]byte          // of live
+	kafkaID [16]byte          // of live, or else of the last deleted topic
 	// lastPoint is a restore point that was taken for the plan, and has all of live.
 	lastPoint string
 	// unfinished are the sources of a restore that has deleted a topic of this name, and has not written it again.
@@ -29,12 +29,13 @@ type nameState struct {
 }
 
 func readNameState(c *fsm.Catalog, name string) (s nameState) {
+	s.kafkaID = c.DeletedID(name)
 	if t := c.TopicByName(name); t != nil && t.State != fsm.TopicDeleting {
 		s.live = t
 		s.kafkaID = t.KafkaID(c.TopicSeed)
 	}
-	for _, deleted := range c.FinalEnds() {
-		if deleted.Name == name && (s.live == nil || s.live.Adopted == nil) {
+	for _, deleted := range c.UnfinishedRestores() { // a later restore has the sources of an earlier one
+		if deleted.Name == name {
 			s.unfinished = deleted.RestoreSources
 		}
 	}
@@ -128,14 +129,14 @@ func folderOf(point string) string {
 }
 
 // newMerge returns nil if nothing was written since the topic of the restore point was deleted.
-func newMerge(point string, topic uint64, target Target) *Merge {
-	s := target.name
-	m := &Merge{Sources: []fsm.RestoreSource{{Topic: topic, First: point, Last: point}}}
+func newMerge(chosen format.Name, topic uint64, target Target) *Merge {
+	s, point := target.name, chosen.String()
+	m := &Merge{Sources: []fsm.RestoreSource{{Topic: topic, First: point, Last: point}}, KafkaID: s.kafkaID}
 	isChosen := func(id uint64, folder string) bool { return id == topic && folder == folderOf(point) }
 	for _, earlier := range s.unfinished {
 		switch {
 		case !isChosen(earlier.Topic, folderOf(earlier.First)):
-			if folderOf(earlier.First) == target.Folder && (earlier.Topic > topic || folderOf(point) != target.Folder) {
+			if last, _ := format.ParseName(earlier.Last); last.TimeMs >= chosen.TimeMs {
 				m.Sources = append(m.Sources, earlier)
 			}
 		case earlier.First != earlier.Last:
@@ -149,7 +150,6 @@ func newMerge(point string, topic uint64, target Target) *Merge {
 		}
 		m.Sources = m.withLastPoint(s.lastPoint)
 		m.InUse = s.live.ID
-		m.KafkaID = s.kafkaID
 	}
 	if m.InUse == 0 && len(m.Sources) == 1 && !m.continuesTopic() {
 		return nil
@@ -174,9 +174,11 @@ func (p *Plan) planMerge(ctx context.Context, a *archive.Archive, chain []archiv
 
 	p.adoptMerged(m)
 	t.Groups = len(m.summary.Repeats)
-	if live := target.name.live; live != nil {
-		p.mergeConfigs(t, live.Config, target.Defaults)
+	newest := m.spans[len(m.spans)-1]
+	if p.Merge.continuesTopic() {
+		newest = m.spans[0]
 	}
+	p.mergeConfigs(t, newest.Last.Topics[newest.Topic].Config, target.Defaults)
 	return &m.contents, nil
 }
 
@@ -202,13 +204,17 @@ func (p *Plan) mergeConfigs(t *Topic, inUse, defaults map[string]string) {
 		maps.DeleteFunc(config, func(name, _ string) bool { return !slices.Contains(limits, name) && !slices.Contains(policy, name) })
 	}
 	for name, value := range inUse {
-		switch {
-		case slices.Contains(limits, name):
-			if archive.RetentionLimit(value) > archive.RetentionLimit(cmp.Or(t.Config[name], defaults[name])) {
-				config[name] = value
-			}
-		case p.Merge.continuesTopic() && !slices.Contains(policy, name):
+		if p.Merge.continuesTopic() && !slices.Contains(limits, name) && !slices.Contains(policy, name) {
 			config[name] = value
+		}
+	}
+	for _, name := range limits {
+		value, isOwn := inUse[name]
+		isLonger := archive.RetentionLimit(cmp.Or(value, defaults[name])) > archive.RetentionLimit(cmp.Or(t.Config[name], defaults[name]))
+		if isLonger && isOwn {
+			config[name] = value
+		} else if isLonger && p.Merge.continuesTopic() { // a topic that a client has recreated has the default only by accident
+			delete(config, name)
 		}
 	}
 	maps.Copy(config, p.Request.Config)

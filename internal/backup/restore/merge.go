@@ -186,17 +186,12 @@ func (m *merged) placeGroups() {
 			positions[at] = true
 		}
 	}
-	if len(m.spans) > 1 {
-		positions = inAllPartitions(positions, int32(len(m.logs)))
-	}
+	positions = inAllPartitions(positions, int32(len(m.logs)))
 
 	m.state.Offsets = make(map[format.GroupTP]format.Offset)
 	m.state.ShareOffsets = make(map[format.GroupTP]int64)
 	repeats := make(map[string]int64)
 	for at := range positions {
-		if int(at.Partition) >= len(m.logs) {
-			continue
-		}
 		o, repeated := m.resumeAt(at, committed)
 		repeats[string(at.Group)] += repeated
 		key := format.GroupTP{Group: at.Group, TP: format.TP{Topic: m.topic, Partition: at.Partition}}
@@ -225,22 +220,25 @@ func inAllPartitions(positions map[archive.Position]bool, partitions int32) map[
 }
 
 // resumeAt returns where a group continues in a partition, and how many offsets above that it has committed.
+//
+// An offset in a later topic proves nothing. A consumer that ran through the deletion commits its old position there, or the log end
+// to which it has been reset.
 func (m *merged) resumeAt(at archive.Position, committed []map[archive.Position]format.Offset) (resume format.Offset, repeated int64) {
-	found := false
-	for _, log := range m.logs[at.Partition] {
-		o := committed[log.span][at]
-		o.Offset = min(max(o.Offset+log.shift, log.start), log.end)
-		if found {
-			repeated += o.Offset - log.start
-			continue
-		}
+	logs := m.logs[at.Partition]
+	within := func(log placedLog, offset int64) int64 { return min(max(offset+log.shift, log.start), log.end) }
 
-		resume = o
-		if lowest, overtaken := m.spans[log.span].Overtaken[at]; overtaken && lowest+log.shift < o.Offset {
-			resume = format.Offset{Offset: max(lowest+log.shift, log.start)}
-			repeated += o.Offset - resume.Offset
-		}
-		found = resume.Offset < log.end
+	resume = committed[0][at]
+	resume.Offset = within(logs[0], resume.Offset)
+	if lowest, overtaken := m.spans[0].Overtaken[at]; overtaken && lowest < resume.Offset {
+		repeated = resume.Offset - within(logs[0], lowest)
+		resume = format.Offset{Offset: within(logs[0], lowest)}
+	}
+	if len(logs) > 1 && resume.Offset == logs[0].end {
+		resume = format.Offset{Offset: logs[1].start}
+	}
+
+	for _, log := range logs[1:] {
+		repeated += within(log, committed[log.span][at].Offset) - log.start
 	}
 	return resume, repeated
 }

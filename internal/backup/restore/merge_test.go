@@ -3,7 +3,9 @@ package restore
 import (
 	"reflect"
 	"testing"
+	"time"
 
+	"lockstep/fsm"
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
 )
@@ -33,15 +35,15 @@ func offsetsIn(m *merged, partition int32) map[string]int64 {
 
 func TestRecreatedTopicFollowsTheDeletedOne(t *testing.T) {
 	old := spanWith(1, map[format.Bytes]int64{"behind": 60, "done": 100, "stopped": 100}, [2]int64{10, 100}, [2]int64{0, 7})
-	recreated := spanWith(2, map[format.Bytes]int64{"behind": 20, "done": 20, "new": 5}, [2]int64{0, 30})
+	recreated := spanWith(2, map[format.Bytes]int64{"behind": 20, "done": 100, "new": 5}, [2]int64{0, 30})
 	m := mergeSpans(old.Last, []*archive.Span{old, recreated}, []int64{110, 9})
 
 	want := MergeSummary{Returning: 97, Kept: 30, Moves: []Move{{Partition: 0, First: 0, Last: 29, To: 110}},
-		Repeats: []Repeat{{"behind", 20}, {"new", 5}, {"done", 0}, {"stopped", 0}}}
+		Repeats: []Repeat{{"done", 30}, {"behind", 20}, {"new", 5}, {"stopped", 0}}}
 	if !reflect.DeepEqual(m.summary, want) {
 		t.Errorf("got %+v, want %+v", m.summary, want)
 	}
-	if got := offsetsIn(m, 0); !reflect.DeepEqual(got, map[string]int64{"behind": 60, "done": 130, "stopped": 110, "new": 10}) {
+	if got := offsetsIn(m, 0); !reflect.DeepEqual(got, map[string]int64{"behind": 60, "done": 110, "stopped": 110, "new": 10}) {
 		t.Errorf("the groups continue at %v", got)
 	}
 	if got := offsetsIn(m, 1); !reflect.DeepEqual(got, map[string]int64{"behind": 0, "done": 0, "stopped": 0, "new": 0}) {
@@ -70,5 +72,26 @@ func TestOnlyOvertakenGroupsGoBack(t *testing.T) {
 	want := MergeSummary{Returning: 70, Kept: 20, Repeats: []Repeat{{"overtaken", 65}, {"current", 0}}}
 	if got := offsetsIn(m, 0); !reflect.DeepEqual(got, map[string]int64{"overtaken": 30, "current": 90}) || !reflect.DeepEqual(m.summary, want) {
 		t.Errorf("the groups continue at %v, with %+v", got, m.summary)
+	}
+}
+
+func TestRepeatedRestoreKeepsItsSourcesInAnotherFolder(t *testing.T) {
+	first := format.Name{Generation: &format.Generation{ClusterFolder: format.ClusterFolder("shop", 1), Number: 1, ID: 1}}.Next(time.UnixMilli(1000), true)
+	later := first.Next(time.UnixMilli(2000), true).String()
+	sources := []fsm.RestoreSource{{Topic: 1, First: first.String(), Last: first.String()}, {Topic: 2, First: later, Last: later}}
+
+	m := newMerge(first, 1, Target{Folder: "after a recovery", name: nameState{unfinished: sources, kafkaID: [16]byte{7}}})
+	if m == nil || !reflect.DeepEqual(m.Sources, sources) || m.KafkaID != [16]byte{7} {
+		t.Errorf("got %+v", m)
+	}
+}
+
+func TestConfigsOfATopicThatWasNeverDeleted(t *testing.T) {
+	p := &Plan{Merge: &Merge{Sources: []fsm.RestoreSource{{First: "a", Last: "b"}}}}
+	topic := &Topic{Config: map[string]string{"retention.ms": "1000", "retention.bytes": "900", "max.message.bytes": "1"}}
+	p.mergeConfigs(topic, map[string]string{"retention.bytes": "5", "max.message.bytes": "2000", "cleanup.policy": "compact"},
+		map[string]string{"retention.ms": "604800000"})
+	if want := map[string]string{"retention.bytes": "900", "max.message.bytes": "2000"}; !reflect.DeepEqual(topic.Config, want) || len(p.Warnings) != 1 {
+		t.Errorf("the configs are %v, with the warnings %q", topic.Config, p.Warnings)
 	}
 }

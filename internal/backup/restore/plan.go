@@ -203,7 +203,7 @@ func MakePlan(ctx context.Context, a *archive.Archive, req Request, target Targe
 		}
 	}
 	p.addTopics(state, ids, target.Defaults)
-	p.Merge = newMerge(p.Point, id, target)
+	p.Merge = newMerge(last.Name, id, target)
 	if err := p.planOffsetGaps(ctx, a, chosen, target); err != nil {
 		return nil, nil, err
 	}

@@ -183,8 +183,11 @@ func (r *Restorer) Plan(ctx context.Context, req Request) (*Plan, error) {
 		return nil, err
 	}
 	p, state, err := MakePlan(ctx, r.cfg.Archive, req, target)
-	if err != nil || p.AlreadyRestored {
-		return p, err
+	if err != nil {
+		return nil, r.withDeletionAdvice(ctx, err, meta.adoptedTopics)
+	}
+	if p.AlreadyRestored {
+		return p, nil
 	}
 	if err := r.cfg.Adopter.MayRestore(ctx, p.freeNames(), p.needsEmptyCluster()); err != nil {
 		if len(p.KeptTopics) > 0 && len(p.Topics) == 0 {

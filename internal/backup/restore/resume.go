@@ -1,6 +1,8 @@
 package restore
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -68,10 +70,7 @@ func (p *Plan) skipRestored(s *format.State, ids []uint64, adopted map[string]ad
 	}
 	switch {
 	case len(incomplete) > 0:
-		return nil, fmt.Errorf("these topics were restored before, but no running broker is known to have all of their records: %s; "+
-			"see lockstep status, and wait if the broker that had the records will return; "+
-			"otherwise delete these topics, which loses the records that were written to them since, and restore again; "+
-			"lockstep topics shows their sizes", joinFirst(incomplete))
+		return nil, &incompleteError{incomplete}
 	case len(unrelated) > 0:
 		return nil, fmt.Errorf("--all needs a cluster without topics, but these topics exist and were not restored from this restore point: %s; "+
 			"to continue an earlier restore, pass the same options; otherwise name the topics to restore, which keeps "+
@@ -80,6 +79,34 @@ func (p *Plan) skipRestored(s *format.State, ids []uint64, adopted map[string]ad
 		p.Warnings = append(p.Warnings, "these topics were restored before, and stay as they are: "+joinFirst(p.KeptTopics))
 	}
 	return others, nil
+}
+
+// incompleteError names restored topics whose records no running broker has.
+type incompleteError struct{ names []string }
+
+func (e *incompleteError) Error() string {
+	return fmt.Sprintf("these topics were restored before, but no running broker is known to have all of their records: %s; "+
+		"see lockstep status, and wait if the broker that had the records will return", joinFirst(e.names))
+}
+
+// withDeletionAdvice adds the other way out to an incompleteError, if it can count what that would cost.
+func (r *Restorer) withDeletionAdvice(ctx context.Context, err error, adopted map[string]adoptedTopic) error {
+	incomplete, ok := errors.AsType[*incompleteError](err)
+	if !ok {
+		return err
+	}
+	ends, unknown := r.cfg.InUse.LogEnds(ctx)
+	if unknown != nil {
+		return err
+	}
+
+	var written int64
+	for _, name := range incomplete.names {
+		for n, log := range adopted[name].logs.Partitions {
+			written += max(0, ends[fsm.TP{Topic: adopted[name].id, Partition: int32(n)}]-max(log.End, log.ReservedEnd))
+		}
+	}
+	return fmt.Errorf("%w; otherwise delete these topics, and restore again, which loses the %d offsets that were written to them since", err, written)
 }
 
 func joinFirst(names []string) string { return words.List(names, maxListedTopics) }

@@ -47,7 +47,7 @@ func (r *Restorer) run(ctx context.Context, p *Plan) {
 	lastLogged := ""
 	for range watch.Retries(ctx, minPause, maxPause) {
 		err := r.try(ctx, p)
-		if err == nil || errors.Is(err, errNameTaken) || errors.Is(err, errDeletedByOther) {
+		if err == nil || errors.Is(err, errNameTaken) || errors.Is(err, errDeletedByOther) || errors.Is(err, errPauseTooLong) {
 			last := Progress{Plan: p.ID, Total: p.totalBytes(), Done: err == nil}
 			if err != nil {
 				last.Problem, last.Permanent = err.Error(), true

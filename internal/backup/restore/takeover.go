@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
 	"lockstep/internal/sys/watch"
@@ -28,17 +30,23 @@ type InUse interface {
 	MayDeleteTopics(ctx context.Context) (bool, error)
 	// TakePoint returns the name of a complete restore point that has every acknowledged record of the topic.
 	TakePoint(ctx context.Context, topic string) (string, error)
+	// LogEnds returns the log end offset of every partition.
+	LogEnds(ctx context.Context) (map[fsm.TP]int64, error)
 	PauseTopic(ctx context.Context, topic uint64) (revision uint64, err error)
 	ResumeTopic(ctx context.Context, topic uint64) error
 	DeletePaused(ctx context.Context, topic uint64, condition fsm.ForRestore) error
 	RemoveMembers(ctx context.Context, groups [][]byte) error
 }
 
-var errDeletedByOther = errors.New("the topic in use was deleted by somebody else meanwhile: run lockstep restore again")
+var (
+	errDeletedByOther = errors.New("the topic in use was deleted by somebody else meanwhile: run lockstep restore again")
+	errPauseTooLong   = fmt.Errorf("the topic stays as it was, because its producers would have had to wait for over %s", longestPause)
+)
 
 // topicInUse is what the catalog says of Merge.InUse.
 type topicInUse struct {
 	exists, deleting bool
+	pausedBy         int32
 	sources          []fsm.RestoreSource // set if a restore has deleted it
 }
 
@@ -46,6 +54,7 @@ func (r *Restorer) readTopicInUse(ctx context.Context, id uint64) (s topicInUse,
 	err = r.cfg.Access.ReadCatalog(ctx, func(c *fsm.Catalog) {
 		if t := c.Topics[id]; t != nil {
 			s = topicInUse{exists: true, deleting: t.State == fsm.TopicDeleting, sources: t.RestoreSources}
+			s.pausedBy = cmp.Or(t.Pause, new(fsm.Pause)).Node
 			return
 		}
 		for _, deleted := range c.FinalEnds() {
@@ -82,6 +91,9 @@ func (r *Restorer) takeOver(ctx context.Context, p *Plan) error {
 }
 
 func (r *Restorer) deleteInUse(ctx context.Context, p *Plan) error {
+	if err := r.releaseInUse(ctx, p); err != nil { // an earlier attempt may have left its pause
+		return err
+	}
 	r.setStep(p, "checking the backup")
 	checked := make(map[uint64]bool)
 	if _, err := r.catchUp(ctx, p, checked); err != nil {
@@ -89,19 +101,24 @@ func (r *Restorer) deleteInUse(ctx context.Context, p *Plan) error {
 	}
 
 	r.setStep(p, "pausing the topic's producers")
-	err := r.pauseAndDelete(ctx, p, checked)
-	if err != nil {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
-		defer cancel()
-		_ = r.cfg.InUse.ResumeTopic(ctx, p.Merge.InUse) // the next attempt, or else the catalog's leader, ends the pause
+	paused, cancel := context.WithTimeout(ctx, longestPause)
+	defer cancel()
+	err := r.pauseAndDelete(paused, p, checked)
+	if err == nil || ctx.Err() != nil {
+		return err
 	}
-	return err
+
+	// The restore may end only if the topic is certain to stay. If this fails, the next attempt ends the pause.
+	if unreleased := r.releaseInUse(ctx, p); unreleased != nil || paused.Err() == nil {
+		return err
+	}
+	if s, unknown := r.readTopicInUse(ctx, p.Merge.InUse); unknown != nil || !s.exists || s.deleting {
+		return err
+	}
+	return fmt.Errorf("%w: %w", errPauseTooLong, err)
 }
 
 func (r *Restorer) pauseAndDelete(ctx context.Context, p *Plan, checked map[uint64]bool) error {
-	ctx, cancel := context.WithTimeout(ctx, longestPause)
-	defer cancel()
-
 	id := p.Merge.InUse
 	revision, err := r.cfg.InUse.PauseTopic(ctx, id)
 	if err != nil {
@@ -115,7 +132,14 @@ func (r *Restorer) pauseAndDelete(ctx context.Context, p *Plan, checked map[uint
 		return err
 	}
 
-	partitions := m.spans[len(m.spans)-1].Last.Topics[id].Partitions
+	last := m.spans[len(m.spans)-1].Last
+	for key, transaction := range last.UncommittedTxns {
+		if key.Topic == id && partlog.Outcome(transaction.Outcome) != partlog.Abort {
+			return errors.New("the last restore point has a transaction that has not ended")
+		}
+	}
+
+	partitions := last.Topics[id].Partitions
 	r.log.Info("deleting a topic in order to restore it; the backup has all its records", "topic", p.Topics[0].Name, "offsets", m.summary.Kept)
 	return r.cfg.InUse.DeletePaused(ctx, id, fsm.ForRestore{Revision: revision, Partitions: partitions, Sources: p.Merge.Sources})
 }
@@ -190,13 +214,16 @@ func (r *Restorer) removeMembers(ctx context.Context, s *format.State) error {
 	return nil
 }
 
-// releaseInUse ends the pause of a restore that is cancelled.
+// releaseInUse ends this node's pause of the topic in use, if there is one.
 func (r *Restorer) releaseInUse(ctx context.Context, p *Plan) error {
 	if p.Merge == nil || p.Merge.InUse == 0 {
 		return nil
 	}
+	ctx, cancel := context.WithTimeout(ctx, maxPause)
+	defer cancel()
+
 	s, err := r.readTopicInUse(ctx, p.Merge.InUse)
-	if err != nil || !s.exists || s.deleting {
+	if err != nil || s.deleting || s.pausedBy != r.cfg.Self {
 		return err
 	}
 	return r.cfg.InUse.ResumeTopic(ctx, p.Merge.InUse)

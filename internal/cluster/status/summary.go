@@ -132,7 +132,7 @@ func (s *Cluster) replicatedRecords() Answer {
 // lossOfOnlyDisk says what the loss of its broker's disk would cost a cluster of one.
 func (s *Cluster) lossOfOnlyDisk() string {
 	if b := s.Backup; b == nil || b.Age < 0 {
-		return "the cluster has one machine and no complete backup, so a lost disk loses all records"
+		return "the cluster has one machine, and no complete backup is known, so a lost disk may lose all records"
 	}
 	return "the cluster has one machine, so a lost disk loses the records that no backup on another disk has"
 }

@@ -155,7 +155,8 @@ func (p *Parts) limitState(cfg *requests.Config, n *raftnode.Node) {
 }
 
 func (p *Parts) findings() []finding.Finding {
-	all := slices.Concat(p.Transactions.Findings(), p.Adopter.Findings(), p.LogAgeFindings(), p.SharePartitions.Findings(), p.StateSize.Findings(),
+	all := slices.Concat(p.Transactions.Findings(), p.Adopter.Findings(), p.Adopter.RestoreFindings(),
+		p.LogAgeFindings(), p.SharePartitions.Findings(), p.StateSize.Findings(),
 		p.WaitingChangeFindings())
 	if p.Divergence.Undisputed() { // otherwise another node may still have the partitions
 		all = append(all, p.MissingPartitionFindings()...)

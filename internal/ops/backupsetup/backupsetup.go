@@ -1,14 +1,16 @@
 // Package backupsetup turns the backup on for a node that systemd runs: it writes the key, the settings and the unit's drop-in, and
-// prepares the store. If the unit could not use the result, it puts the settings and the drop-in back. It never removes a key.
+// prepares the store. If the unit could not use the result, it puts all files back. It never removes a key that the node had.
 package backupsetup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -23,7 +25,6 @@ import (
 	"lockstep/internal/ops/nodeunit"
 	"lockstep/internal/ops/setup"
 	"lockstep/internal/ops/yamlfile"
-	"lockstep/internal/sys/smallfile"
 )
 
 // storeTimeout limits the test of the store.
@@ -59,25 +60,18 @@ func Prepare(ctx context.Context, o Options) (configs.Backup, error) {
 		return b, err
 	}
 
-	if o.CredentialsFile != "" {
-		text, err := smallfile.Read(o.CredentialsFile)
-		if err != nil {
-			return b, fmt.Errorf("--credentials-file: %w", err)
-		}
-		if err := o.installSecret(b.S3.CredentialsFile, text); err != nil {
-			return b, err
-		}
+	secrets, err := o.secrets(b, keys)
+	if err != nil {
+		return b, err
 	}
+
 	if err := o.prepareStore(ctx, b, keys); err != nil {
 		return b, err
 	}
 	if filepath.IsAbs(b.To) && len(cfg.Raft.Peers) <= 1 { // a copy of a lost machine's backup has another owner
 		_ = setup.GiveBackup(b.To, cfg.Cluster.ID, o.Owner.UID, o.Owner.GID) // the unit's rights are checked later
 	}
-	if err := o.installKeys(b, keys); err != nil {
-		return b, err
-	}
-	return b, o.install(ctx, b, sets)
+	return b, o.install(ctx, b, sets, secrets)
 }
 
 // settings returns the configuration as it will be, and the settings that change it.
@@ -123,6 +117,7 @@ func (o Options) prepareStore(ctx context.Context, b configs.Backup, keys format
 	defer cancel()
 
 	b.KeyFile = configs.NoKey
+	b.S3.CredentialsFile = cmp.Or(o.CredentialsFile, b.S3.CredentialsFile)
 	a, err := archive.New(b)
 	if err != nil {
 		return err
@@ -179,13 +174,13 @@ func checkKeys(ctx context.Context, a *archive.Archive) error {
 	return nil
 }
 
-// install writes the settings and the drop-in, and puts both back if the unit could not use them.
-func (o Options) install(ctx context.Context, b configs.Backup, sets []string) error {
+// install writes the settings, the drop-in and the secrets, and puts them back if the unit could not use them.
+func (o Options) install(ctx context.Context, b configs.Backup, sets []string, secrets map[string][]byte) error {
 	config, err := filepath.EvalSymlinks(o.ConfigFile)
 	if err != nil {
 		return err
 	}
-	files := make(map[string][]byte)
+	files := maps.Clone(secrets)
 	if files[config], err = withSettings(config, b, sets); err != nil {
 		return err
 	}
@@ -203,9 +198,13 @@ func (o Options) install(ctx context.Context, b configs.Backup, sets []string) e
 		if errors.Is(unread, fs.ErrNotExist) {
 			undo = append(undo, func() error { return os.Remove(path) })
 		} else {
-			undo = append(undo, func() error { return replace(path, old) })
+			undo = append(undo, func() error { return replace(path, old, false) })
 		}
-		err = errors.Join(err, replace(path, text))
+		_, isSecret := secrets[path]
+		err = errors.Join(err, replace(path, text, isSecret))
+	}
+	for path := range secrets {
+		err = errors.Join(err, o.shareWithNode(path))
 	}
 
 	if err == nil {

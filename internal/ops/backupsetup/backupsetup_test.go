@@ -2,6 +2,8 @@ package backupsetup
 
 import (
 	"context"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
@@ -33,7 +35,7 @@ func must[T any](v T, err error) T {
 
 func writeFile(t *testing.T, path, text string) string {
 	t.Helper()
-	if err := replace(path, []byte(text)); err != nil {
+	if err := replace(path, []byte(text), false); err != nil {
 		t.Fatal(err)
 	}
 	return path
@@ -97,5 +99,21 @@ func TestRefusalLeavesTheSettings(t *testing.T) {
 		if _, absent := os.Stat(dropIn); err == nil || !strings.Contains(err.Error(), want) || absent == nil || string(must(os.ReadFile(o.ConfigFile))) != nodeConfig {
 			t.Errorf("got %v, want %q and no change", err, want)
 		}
+	}
+}
+
+func TestWrongCredentialsReplaceNothing(t *testing.T) {
+	bucket := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) }))
+	defer bucket.Close()
+	credentials := func(key string) string { return "aws_access_key_id = " + key + "\naws_secret_access_key = secret\n" }
+
+	o, _ := newMachine(t)
+	installed := writeFile(t, filepath.Join(filepath.Dir(o.ConfigFile), "backup.credentials"), credentials("right"))
+	o.To = "s3://acme/kafka"
+	o.Settings = []string{"backup.s3.endpoint=" + bucket.URL}
+	o.CredentialsFile = writeFile(t, filepath.Join(t.TempDir(), "credentials"), credentials("wrong"))
+	_, err := Prepare(t.Context(), o)
+	if err == nil || !strings.Contains(err.Error(), "the bucket cannot be used") || string(must(os.ReadFile(installed))) != credentials("right") {
+		t.Errorf("got %v, or the installed credentials have changed", err)
 	}
 }

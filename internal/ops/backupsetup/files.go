@@ -1,7 +1,7 @@
 package backupsetup
 
 import (
-	"bytes"
+	"cmp"
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
@@ -17,6 +17,7 @@ import (
 	"lockstep/internal/backup/format"
 	"lockstep/internal/security/keyfile"
 	"lockstep/internal/sys/durable"
+	"lockstep/internal/sys/smallfile"
 )
 
 // keys returns the keys that the node will have: those of --key-file first, and then those that it has. If there are none, it makes one.
@@ -51,27 +52,27 @@ func (o Options) keys(b configs.Backup) (keys format.Keys, err error) {
 	return format.Keys{hex.EncodeToString(secret)}, nil
 }
 
-func (o Options) installKeys(b configs.Backup, keys format.Keys) error {
-	if keys == nil {
-		return nil
-	}
-	text := []byte(strings.Join(keys, "\n") + "\n")
-	if installed, err := keyfile.Read(b.KeyFile); err == nil && slices.Equal(installed, keys) {
-		if text, err = os.ReadFile(b.KeyFile); err != nil { // its comments stay
-			return err
+// secrets returns the content that the files of the key and of the credentials will have, by their paths.
+func (o Options) secrets(b configs.Backup, keys format.Keys) (files map[string][]byte, err error) {
+	files = make(map[string][]byte)
+	if credentials := b.S3.CredentialsFile; credentials != "" {
+		if files[credentials], err = smallfile.Read(cmp.Or(o.CredentialsFile, credentials)); err != nil {
+			return nil, fmt.Errorf("the bucket's credentials: %w", err)
 		}
 	}
-	return o.installSecret(b.KeyFile, text)
+	if keys == nil {
+		return files, nil
+	}
+
+	files[b.KeyFile] = []byte(strings.Join(keys, "\n") + "\n")
+	if installed, unread := keyfile.Read(b.KeyFile); unread == nil && slices.Equal(installed, keys) {
+		files[b.KeyFile], err = os.ReadFile(b.KeyFile) // its comments stay
+	}
+	return files, err
 }
 
-// installSecret writes a file that the node's group can read, and no other user.
-func (o Options) installSecret(path string, text []byte) error {
-	if old, err := os.ReadFile(path); err != nil || !bytes.Equal(old, text) {
-		if err := durable.WriteFile(path, text); err != nil {
-			return err
-		}
-	}
-
+// shareWithNode lets the node's group read a secret, and no other user.
+func (o Options) shareWithNode(path string) error {
 	info, err := os.Stat(path)
 	if err != nil {
 		return err
@@ -82,12 +83,15 @@ func (o Options) installSecret(path string, text []byte) error {
 	return errors.Join(os.Chown(path, -1, o.Owner.GID), os.Chmod(path, 0o640))
 }
 
-// replace writes a file in one step. It keeps its mode and owner, and a new one is public.
-func replace(path string, text []byte) error {
+// replace writes a file in one step. It keeps its mode and owner, and a new one is public unless it is secret.
+func replace(path string, text []byte, secret bool) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
 	mode, uid, gid := fs.FileMode(0o644), -1, -1
+	if secret {
+		mode = 0o600
+	}
 	if info, err := os.Stat(path); err == nil {
 		stat := info.Sys().(*syscall.Stat_t)
 		mode = info.Mode().Perm()

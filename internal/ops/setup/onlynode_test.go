@@ -116,13 +116,13 @@ func TestOnlyTheClustersBackupChangesItsOwner(t *testing.T) {
 	needRoot(t)
 	store, node := t.TempDir(), account{1234, 1234}
 	other := write(t, filepath.Join(store, format.ClusterFolder("other", 1), "point"), "")
-	if err := giveBackup(store, "shop", node); err != nil {
+	if err := GiveBackup(store, "shop", node.uid, node.gid); err != nil {
 		t.Fatal(err)
 	}
 	wantOwner(t, 0, store, other)
 
 	point := write(t, filepath.Join(store, format.ClusterFolder("shop", 1), "generation", "point"), "")
-	if err := giveBackup(store, "shop", node); err != nil {
+	if err := GiveBackup(store, "shop", node.uid, node.gid); err != nil {
 		t.Fatal(err)
 	}
 	wantOwner(t, node.uid, store, point, filepath.Dir(point))

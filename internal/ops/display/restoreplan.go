@@ -1,4 +1,4 @@
-package main
+package display
 
 import (
 	"cmp"
@@ -16,15 +16,19 @@ import (
 	"lockstep/internal/sys/words"
 )
 
-func printPlan(w io.Writer, p *restore.Plan) error {
+// ListedTopics is how many topics a text for people lists.
+const ListedTopics = 50
+
+// RestorePlan writes what a restore will do.
+func RestorePlan(w io.Writer, p *restore.Plan) error {
 	if p.AlreadyRestored {
 		_, err := fmt.Fprintf(w, "topic %s was restored from the point of %s, and has lost nothing since\n", p.Request.Topic, archive.FormatTime(p.Time))
 		return err
 	}
 	cluster, _, _ := strings.Cut(p.Point, "/")
 	fmt.Fprintf(w, "the point of %s, of cluster %s, through node %d\n\n", archive.FormatTime(p.Time), cluster, p.Node)
-	t := newTable(w, "TOPIC\tPARTITIONS\tOFFSETS\tSIZE\tEXPIRED\tGROUPS\tGAP\tFILLERS\tCONFIGS")
-	for _, topic := range p.Topics[:min(len(p.Topics), plannedTopics)] {
+	t := NewTable(w, "TOPIC\tPARTITIONS\tOFFSETS\tSIZE\tEXPIRED\tGROUPS\tGAP\tFILLERS\tCONFIGS")
+	for _, topic := range p.Topics[:min(len(p.Topics), ListedTopics)] {
 		var configs []string
 		for _, name := range slices.Sorted(maps.Keys(topic.Config)) {
 			if name == kafkaconfig.InheritedPolicy {
@@ -36,12 +40,12 @@ func printPlan(w io.Writer, p *restore.Plan) error {
 			topic.Fillers = topic.FileFillers
 		}
 		fmt.Fprintf(t, "%s\t%d\t%d\t%s\t%s\t%d\t%d\t%d\t%s\n", topic.Name, topic.Partitions, topic.Offsets, progress.Bytes(topic.Bytes), progress.Bytes(topic.ExpiredBytes),
-			topic.Groups, topic.SkippedOffsets(), topic.Fillers, dash(strings.Join(configs, " ")))
+			topic.Groups, topic.SkippedOffsets(), topic.Fillers, Dash(strings.Join(configs, " ")))
 	}
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	if more := len(p.Topics) - plannedTopics; more > 0 {
+	if more := len(p.Topics) - ListedTopics; more > 0 {
 		fmt.Fprintf(w, "and %d more, which -o json lists\n", more)
 	}
 	printCost(w, p)
@@ -53,7 +57,7 @@ func printPlan(w io.Writer, p *restore.Plan) error {
 		fmt.Fprintf(w, "the point has %d ACLs, %d quotas, %d SCRAM users\n", p.ACLs, p.Quotas, p.Users)
 	}
 	if p.Excluded != nil {
-		fmt.Fprintln(w, "not restored, because backup.exclude has left them out:", words.List(p.Excluded, plannedTopics))
+		fmt.Fprintln(w, "not restored, because backup.exclude has left them out:", words.List(p.Excluded, ListedTopics))
 	}
 	rules := cmp.Or(p.Rules, new(restore.RuleReport))
 	for _, line := range rules.Restored {
@@ -115,7 +119,7 @@ func printOffsetGap(w io.Writer, p *restore.Plan) error {
 	for _, t := range p.Topics {
 		firstNew[t.Name] = t.FirstNewOffsets
 	}
-	return printFirstNewOffsets(w, firstNew)
+	return FirstNewOffsets(w, firstNew)
 }
 
 // shownMoves is how many partitions and groups the printed plan of a merge lists.

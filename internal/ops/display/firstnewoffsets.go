@@ -1,4 +1,4 @@
-package main
+package display
 
 import (
 	"fmt"
@@ -8,14 +8,14 @@ import (
 	"strings"
 )
 
-// printFirstNewOffsets lists where each partition continues after its gap, so that a job which cannot pass a gap can start there.
-func printFirstNewOffsets(w io.Writer, byTopic map[string][]int64) error {
+// FirstNewOffsets lists where each partition continues after its gap, so that a job which cannot pass a gap can start there.
+func FirstNewOffsets(w io.Writer, byTopic map[string][]int64) error {
 	if len(byTopic) == 0 {
 		return nil
 	}
 
 	fmt.Fprintln(w)
-	t := newTable(w, "TOPIC\tFIRST NEW OFFSETS (PARTITION:OFFSET)")
+	t := NewTable(w, "TOPIC\tFIRST NEW OFFSETS (PARTITION:OFFSET)")
 	for _, name := range slices.Sorted(maps.Keys(byTopic)) {
 		var pairs []string
 		for partition, offset := range byTopic[name] {

@@ -1,22 +1,21 @@
-package main
+package display
 
 import (
 	"fmt"
 	"io"
 	"strings"
 	"text/tabwriter"
-	"unicode"
 
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/sys/finding"
 )
 
-// printSummary writes the lines below the headline.
+// Summary writes the lines below the headline.
 //
 // Scripts find the tables by their headers, by the empty lines between them, or by a node's id in the first field. So these
 // lines have none of the three: each is indented, and begins with a word.
-func printSummary(w io.Writer, st *status.Cluster) error {
-	line := func(label, text string) { fmt.Fprintf(w, "  %-8s %s\n", label+":", withoutControls(text)) }
+func Summary(w io.Writer, st *status.Cluster) error {
+	line := func(label, text string) { fmt.Fprintf(w, "  %-8s %s\n", label+":", WithoutControls(text)) }
 
 	summary := st.Summary()
 	line("records", summary.Records.String())
@@ -56,12 +55,12 @@ func nodeFacts(st *status.Cluster, n *status.Node) []string {
 		broker = "no broker"
 	}
 
-	disk := "disk free " + dash(n.DiskFree())
+	disk := "disk free " + Dash(n.DiskFree())
 	if n.Disk != nil && n.Disk.BrokerUnknown {
 		disk += " in data_dir"
 	}
 
-	facts := []string{"version " + dash(withoutControls(n.Version)), broker, disk}
+	facts := []string{"version " + Dash(WithoutControls(n.Version)), broker, disk}
 	if behind := st.Behind(n); behind != "" {
 		facts = append(facts, behind)
 	}
@@ -70,11 +69,3 @@ func nodeFacts(st *status.Cluster, n *status.Node) []string {
 	}
 	return facts
 }
-
-// withoutControls keeps a peer's or a broker's words on their line, and from steering the terminal.
-func withoutControls(text string) string {
-	return strings.Join(strings.FieldsFunc(text, steers), " ")
-}
-
-// steers is true of control characters, and of those that are not seen and change how their neighbours are shown.
-func steers(r rune) bool { return unicode.In(r, unicode.Cc, unicode.Cf, unicode.Zl, unicode.Zp) }
