@@ -63,8 +63,13 @@ if the node restarts.`,
   lockstep restore --topic orders --at 2026-12-27T09:30:00Z --as orders-0930
   lockstep restore --all`,
 		Args: cobra.ArbitraryArgs,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			f.topics = append(f.topics, args...)
+		PreRunE: func(cmd *cobra.Command, topics []string) (err error) {
+			for _, topic := range topics {
+				err = errors.Join(err, cmd.Flags().Set("topic", topic))
+			}
+			return err
+		},
+		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("skip-offsets") {
 				f.request.SkipOffsets = &f.skipOffsets
 			}
@@ -116,8 +121,6 @@ func (f *restoreFlags) read(now time.Time) (err error) {
 	switch {
 	case len(f.topics) == 0 && !f.all && !f.cancel:
 		return errors.New("name a topic with --topic, or pass --all")
-	case len(f.topics) > 0 && (f.all || f.cancel):
-		return errors.New("--all and --cancel take no topic")
 	case slices.Contains(f.topics, ""):
 		return errors.New("the topic's name is empty")
 	case len(f.topics) > 1 && f.request.As != "":

@@ -40,8 +40,8 @@ func TestHabitsAreAccepted(t *testing.T) {
 		"":                       "Inspect:",
 		"--version":              versionLine,
 		"members ls --admin a:1": "ran lockstep members list",
-		"restore orders --yes":   "ran lockstep restore [orders]",
-		"restore --topic orders": "ran lockstep restore [orders]",
+		"restore orders b --yes": "ran lockstep restore [[orders,b]]",
+		"restore --topic orders": "ran lockstep restore [[orders]]",
 		"verify orders":          "ran lockstep verify [orders]",
 		"backup ls orders":       "ran lockstep backup list [orders]",
 	} {
@@ -69,7 +69,7 @@ func TestWrongUsageSaysWhatIsRight(t *testing.T) {
 		"members frobnicate":      "its commands are add, excuse, list",
 		"--admin a:1 members":     "needs one of its commands: add, excuse, list",
 		"init a b c --nope":       "unknown flag: --nope",
-		"restore a --topic b":     "name the topic once",
+		"verify a --topic b":      "name the topic once",
 		"restore a --all":         "none of the others can be",
 		"restore a --cancel":      "none of the others can be",
 	} {

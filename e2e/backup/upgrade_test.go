@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 func TestUpgradeContinuesTheBackup(t *testing.T) {
 	t.Run("from 0.4.0 after a full stop", func(t *testing.T) { upgradeContinuesTheBackup(t, harness.FourthRelease, false) })
 	t.Run("from 1.4.0 node by node", func(t *testing.T) { upgradeContinuesTheBackup(t, harness.NinthRelease, true) })
+	t.Run("from 1.5.0 node by node", func(t *testing.T) { upgradeContinuesTheBackup(t, harness.TenthRelease, true) })
 }
 
 func upgradeContinuesTheBackup(t *testing.T, release string, rolling bool) {
@@ -38,6 +40,8 @@ func upgradeContinuesTheBackup(t *testing.T, release string, rolling bool) {
 	}
 	goesOn("before the upgrade")
 	first := store.Points()[0]
+	exported, err := store.Run(t.Context(), "export", topic, "--format", `record %p %o %s\n`) // only the release has written so far
+	s.must(err)
 	bin := harness.LockstepBinary(t)
 	for _, n := range s.Nodes { // the first is the uploader
 		n.StopProxy(t)
@@ -64,6 +68,7 @@ func upgradeContinuesTheBackup(t *testing.T, release string, rolling bool) {
 	})
 	goesOn("at the new feature level")
 	acks := stop()
+	wantFirstRecords(t, exported, acks)
 	s.Node(1).Must(t, "backup", "now")
 	s.lose()
 	for _, p := range store.Points() {
@@ -77,4 +82,20 @@ func upgradeContinuesTheBackup(t *testing.T, release string, rolling bool) {
 	rebuilt := newSite(t, harness.ClusterOpts{Begin: 1, Settings: store.With("backup.interval=0s")})
 	t.Log(rebuilt.Node(1).Must(t, "restore", "--all", "--yes"))
 	rebuilt.holds(topic, partitions, acks, time.Now())
+}
+
+// wantFirstRecords checks that an export has the first acknowledged records of every partition, without a hole.
+func wantFirstRecords(t *testing.T, exported string, acks []acknowledged) {
+	t.Helper()
+	want := make(map[int32][]string)
+	for _, a := range acks {
+		want[a.Partition] = append(want[a.Partition], fmt.Sprintf("record %d %d %s\n", a.Partition, a.Offset, a.Value))
+	}
+	for partition, lines := range want {
+		isOther := func(line string) bool { return !strings.HasPrefix(line, fmt.Sprintf("record %d ", partition)) }
+		got := slices.DeleteFunc(slices.Collect(strings.Lines(exported)), isOther)
+		if len(got) == 0 || !slices.Equal(got, lines[:min(len(got), len(lines))]) {
+			t.Errorf("partition %d was exported as %q", partition, got)
+		}
+	}
 }
