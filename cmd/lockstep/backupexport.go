@@ -102,17 +102,17 @@ func (f *exportFlags) run(cmd *cobra.Command, topics []string) (err error) {
 			return err
 		}
 		for _, warning := range selection.Warnings {
-			bar.Printf("warning: %s\n", warning)
+			bar.Printf("warning: %s", warning)
 		}
 		for _, p := range selection.Points {
-			bar.Printf("the point of %s has %s\n", archive.FormatTime(p.Time), words.List(p.Names(), display.ListedTopics))
+			bar.Printf("the point of %s has %s", archive.FormatTime(p.Time), words.List(p.Names(), display.ListedTopics))
 		}
 
 		done, err := selection.Run(ctx, a, sink, func(p export.Progress) {
 			bar.SetPercent(100*p.Offsets/max(p.Total, p.Offsets, 1), fmt.Sprintf("%d records", p.Records))
 		})
 		if err == nil {
-			bar.Printf("exported %d records\n", done.Records)
+			bar.Printf("exported %d records", done.Records)
 		}
 		return err
 	})
