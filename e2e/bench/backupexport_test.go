@@ -4,10 +4,12 @@ package bench
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
-	"syscall"
 	"time"
 
 	"lockstep/e2e/bench/report"
@@ -27,7 +29,9 @@ func (c *lineCounter) Write(p []byte) (int, error) {
 func (b *backupBench) measured(program string, args ...string) (took time.Duration, peakMiB, lines int64) {
 	var counter lineCounter
 	var said strings.Builder
-	cmd := exec.CommandContext(b.t.Context(), program, args...)
+	// Linux adds the memory of the parent to a child's peak, so the parent must be small.
+	usage := filepath.Join(b.t.TempDir(), "usage")
+	cmd := exec.CommandContext(b.t.Context(), "time", append([]string{"--format", "%M", "--output", usage, program}, args...)...)
 	cmd.Stdout = &counter
 	cmd.Stderr = &said
 	took = b.timed(func() {
@@ -35,7 +39,13 @@ func (b *backupBench) measured(program string, args ...string) (took time.Durati
 			b.t.Fatalf("%s: %v\n%s", program, err, &said)
 		}
 	})
-	return took, cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss >> 10, int64(counter)
+
+	text, err := os.ReadFile(usage)
+	var peakKiB int64
+	if _, unread := fmt.Sscan(string(text), &peakKiB); unread != nil {
+		b.t.Fatalf("GNU time has written %q: %v", text, errors.Join(err, unread))
+	}
+	return took, peakKiB >> 10, int64(counter)
 }
 
 // export reads topics from the store, and with kcat directly from a broker. Both have their files in the page cache.
@@ -57,7 +67,7 @@ func (b *backupBench) export() {
 		for _, setting := range store.Settings {
 			export = append(export, "--set", setting)
 		}
-		kcat := []string{"-C", "-q", "-e", "-b", b.c.Node(1).Broker.Addr, "-t", topic}
+		kcat := []string{"-C", "-q", "-e", "-b", b.c.Node(1).Broker.Addr(), "-t", topic}
 
 		for _, form := range []struct {
 			name       string
