@@ -40,6 +40,7 @@ func (g *Group) watchLeader(ctx context.Context, r *raft.Raft, changes <-chan ra
 // leaderHistory is the previous leader, for detecting and timing a change.
 type leaderHistory struct {
 	last      int32     // the last leader, 0 if there was none
+	term      uint64    // in which it led
 	lostAt    time.Time // zero if there is a leader
 	noneYet   bool
 	startedAt time.Time
@@ -60,8 +61,13 @@ func (g *Group) noteLeader(r *raft.Raft, h *leaderHistory, leader int32) {
 	case h.noneYet:
 		gap = time.Since(h.startedAt)
 	}
-	if h.noneYet || leader != h.last || !h.lostAt.IsZero() {
-		l := LeaderChange{At: time.Now(), Group: g.ID, From: h.last, To: leader, Term: r.CurrentTerm(), Gap: gap.Round(time.Millisecond)}
+	term := r.CurrentTerm()
+	switch {
+	case leader == h.last && h.lostAt.IsZero():
+	case leader == h.last && term == h.term: // only this node had lost the leader, for example while it was suspended
+		g.liveness.elections.end()
+	default:
+		l := LeaderChange{At: time.Now(), Group: g.ID, From: h.last, To: leader, Term: term, Gap: gap.Round(time.Millisecond)}
 		l.Why, l.Unplanned = g.changeReason(h.noneYet, h.last, leader, gap)
 		g.counts.changes.Add(1)
 		g.counts.leaderless.Add(int64(l.Gap))
@@ -70,6 +76,7 @@ func (g *Group) noteLeader(r *raft.Raft, h *leaderHistory, leader int32) {
 		g.log.Info("leader changed", "group", g.ID, "old", l.From, "new", l.To, "term", l.Term, "why", l.Why, "gap", l.Gap.String())
 	}
 	h.last = leader
+	h.term = term
 	h.lostAt = time.Time{}
 	h.noneYet = false
 	g.setLeader(func(s *leaderSources) { s.raft = leader })

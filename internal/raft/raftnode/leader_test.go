@@ -308,3 +308,21 @@ func TestHarmfulCommandsAreRefused(t *testing.T) {
 		}
 	}
 }
+
+// A node that was suspended loses its leader, and finds it again in the same term.
+func TestLeaderOfTheSameTermIsNoChange(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 1, nil)
+	c.start(1)
+	c.waitReady()
+	g := c.leader(fsm.CatalogGroup).Catalog()
+	c.eventually("the first leader is noted", func() (bool, string) { return g.Leader.Get() == 1, "" })
+
+	for termsAgo, want := range []int{0, 1} {
+		before := g.counts.changes.Load()
+		g.noteLeader(g.Raft(), &leaderHistory{last: 1, term: g.Raft().CurrentTerm() - uint64(termsAgo), lostAt: time.Now()}, 1)
+		if got := int(g.counts.changes.Load() - before); got != want {
+			t.Errorf("the leader of %d terms ago counts as %d changes", termsAgo, got)
+		}
+	}
+}
