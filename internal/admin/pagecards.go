@@ -36,7 +36,7 @@ func (c pageCopy) bar() g.Node {
 
 func (p *page) groupsCard() g.Node {
 	c := card{id: "groups", title: "Raft groups", caption: "Raft groups: leader, term, and the role and lag of each node", empty: "None runs yet.",
-		about: "Lag is the number of entries by which the node's broker trails the highest commit index of any node. Behind is the age " +
+		about: "Lag is the number of entries by which the node's broker trails the highest applied index of any node. Behind is the age " +
 			"and size of committed data not yet on the broker. Raft group 0 also holds the catalog."}
 	columns := []column[status.Group]{
 		{"Group", "", func(r status.Group) g.Node { return g.Textf("group %d", r.Group) }},

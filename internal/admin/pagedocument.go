@@ -15,9 +15,11 @@ import (
 func (p *page) document() g.Node {
 	name := p.Status.ClusterID + " · Lockstep"
 	stale := staleNotices(p.Status.NodeID, name, p.Now, p.otherPages())
+	// Without an address, a browser does not reload a page whose own address has a fragment.
+	refresh := h.Meta(g.Attr("http-equiv", "refresh"), h.Content("5; url=?"+p.Query.Encode()))
 
 	return h.Doctype(h.HTML(h.Lang("en"),
-		documentHead(p.Verdict.Text+" · "+name, h.NoScript(h.Meta(g.Attr("http-equiv", "refresh"), h.Content("5")))),
+		documentHead(p.Verdict.Text+" · "+name, h.NoScript(refresh)),
 		pageBody(p.Version, p.top(), g.Group{stale, p.content()}, link("status", "status (JSON)"))))
 }
 

@@ -51,7 +51,7 @@ func (s *Server) listsFor(r *http.Request, view string) pageLists {
 // show draws a view that needs the lists.
 func (l pageLists) show(view func() g.Node) g.Node {
 	if l.topicsAndGroups == nil {
-		waiting := card{id: "waiting", title: "Topics and consumer groups"}
+		waiting := card{id: "no-lists", title: "Topics and consumer groups"}
 		return waiting.html(h.P(h.Class("soft"), g.Text("Waiting for the other nodes and the brokers.")))
 	}
 	return g.Group{l.notice(), view()}
@@ -91,6 +91,6 @@ func subject(kind, name string) g.Node {
 	return h.H2(h.ID("subject"), h.Class("subject"), span("sub", kind), g.Text(shownName(name)))
 }
 
-func notListed(name string, err error) g.Node {
-	return card{id: "absent", title: shownName(name)}.html(h.P(h.Class("soft"), g.Text(err.Error())))
+func notListed(name string, err error, more ...g.Node) g.Node {
+	return card{id: "absent", title: shownName(name)}.html(h.P(h.Class("soft"), g.Text(err.Error())), g.Group(more))
 }

@@ -61,7 +61,7 @@ func (p *page) topicsView() g.Node {
 	name := p.Query.Get("topic")
 	t, err := p.Lists.Topic(name)
 	if err != nil {
-		return notListed(name, err)
+		return notListed(name, err, h.P(g.Text("If it was deleted by mistake, see "), pageLink("docs/operating/deleted-topic.md")))
 	}
 
 	trouble := func(name string, partitions int, tone string) tile {

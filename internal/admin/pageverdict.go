@@ -3,6 +3,7 @@ package admin
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
@@ -75,10 +76,10 @@ func (p *page) headlineNote() string {
 	return up
 }
 
-// nodesUp leaves out the nodes that the table of nodes calls silent.
+// nodesUp counts the nodes that the table of nodes calls up.
 func (p *page) nodesUp() (up int) {
 	for i := range p.Status.Nodes {
-		if n := &p.Status.Nodes[i]; n.Alive && n.Problem == "" && !p.isSilent(n.ID) {
+		if strings.HasPrefix(p.Status.StateOf(&p.Status.Nodes[i]), string(status.NodeUp)) {
 			up++
 		}
 	}
