@@ -27,6 +27,12 @@ MYPY_VERSION := 2.5.0
 MYPY := .cache/mypy-$(MYPY_VERSION)/bin/mypy
 TYPED_PYTHON := e2e/compat/python/ordinary*.py
 
+RUFF_VERSION := 0.17.9
+RUFF := .cache/ruff-$(RUFF_VERSION)/bin/ruff
+
+OXLINT_VERSION := 1.101.0
+OXLINT := .cache/oxlint-$(OXLINT_VERSION)/node_modules/.bin/oxlint
+
 # image: its name, without a tag. ENGINE=podman builds with that.
 IMAGE ?= lockstep
 
@@ -128,10 +134,13 @@ nightly release-check:
 	$(GO) build -o bin/nightly ./internal/testkit/nightly
 	exec bin/nightly $(if $(filter release-check,$@),-release) -budget '$(BUDGET)' -steps "$$STEPS" -seed '$(SEED)' -record '$(RECORD)'
 
-lint: $(GOLANGCI) $(SHELLCHECK) $(MYPY) ## gofmt, shellcheck on the scripts of init, mypy, then the linters and the import table of .golangci.yml
+lint: $(GOLANGCI) $(SHELLCHECK) $(MYPY) $(RUFF) $(OXLINT) ## gofmt, the linters of shell, Python and JavaScript, then those of .golangci.yml
 	@unformatted=$$(gofmt -l .); \
 	if [ -n "$$unformatted" ]; then echo "not formatted, run make fmt:"; echo "$$unformatted"; exit 1; fi
-	'$(SHELLCHECK)' internal/ops/container/*.sh
+	'$(SHELLCHECK)' internal/ops/container/*.sh deploy/package/p*install deploy/package/p*remove
+	scripts=$$(.ci/scripts) && '$(SHELLCHECK)' --external-sources --check-sourced --severity warning $$scripts
+	$(RUFF) check --quiet
+	$(OXLINT) --deny-warnings internal/admin e2e/compat/node
 	$(MYPY) --strict --ignore-missing-imports --cache-dir .cache/mypy $(TYPED_PYTHON)
 	$(AS_BUILT) $(GOLANGCI) run ./...
 
@@ -142,6 +151,13 @@ $(CURDIR)/.cache/shellcheck-$(SHELLCHECK_VERSION)/bin/shellcheck:
 $(MYPY):
 	python3 -m venv '$(@D)/..'
 	$(@D)/pip install -q --disable-pip-version-check mypy==$(MYPY_VERSION)
+
+$(RUFF):
+	python3 -m venv '$(@D)/..'
+	$(@D)/pip install -q --disable-pip-version-check ruff==$(RUFF_VERSION)
+
+$(OXLINT):
+	npm install --silent --prefix .cache/oxlint-$(OXLINT_VERSION) oxlint@$(OXLINT_VERSION)
 
 # Renamed in one step, so that a build that was interrupted is not taken for
 # the linter.
