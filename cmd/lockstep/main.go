@@ -40,6 +40,9 @@ func rootCommand() *cobra.Command {
 		Short: "Turns single-node Kafka-protocol brokers into one replicated cluster",
 		Long: `Turns single-node Kafka-protocol brokers into one replicated cluster.
 
+With one machine, it gives your broker a continuous backup: begin with init, migrate and backup
+enable. With three machines, clients also continue when one of them is lost.
+
 Every command that contacts a node accepts the connection flags below, before or after the
 command's name. You seldom need them on a node's machine, where the defaults come from the node's
 configuration.`,

@@ -41,7 +41,8 @@ func recoverCommand() *cobra.Command {
 		Long: `Turn this node into a cluster of its own, after the majority is permanently lost.
 
 Use it only if the disks of most nodes are lost. If a majority can still be started, start
-it instead. The command first asks the other nodes, and refuses while a majority may be running.
+it instead. The command first asks the other nodes, and refuses if a majority responds.
+It cannot see a majority that is cut off, so confirm yourself that those machines are down.
 
 Choose the node with the longest Raft logs. The metric lockstep_raft_last_index shows the last
 index of each log. Entries on this node that were never acknowledged become part of the log.

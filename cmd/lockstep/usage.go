@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
 // takeTopic are the commands whose --topic may also be the argument, as it is for adopt and rebuild.
@@ -38,10 +39,20 @@ func unifyUsage(cmd *cobra.Command) {
 		cmd.Args = explainArguments(cmd.Args)
 	}
 
+	cmd.InitDefaultHelpFlag()
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if f.Value.Type() == "bool" {
+			f.Value = plainValue{f.Value}
+		}
+	})
+
 	for _, sub := range cmd.Commands() {
 		unifyUsage(sub)
 	}
 }
+
+// plainValue hides the method for which pflag prints [=true|false] after a flag. The flag is parsed as before.
+type plainValue struct{ pflag.Value }
 
 // addVersionFlag makes --version print what the command version prints. Cobra's own flag needs text/template for that, with
 // which the linker keeps every unused method.

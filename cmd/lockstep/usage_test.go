@@ -128,3 +128,11 @@ func TestARefusalIsOnlyItsReason(t *testing.T) {
 		}
 	}
 }
+
+func TestHelpShowsSwitchesWithoutAValue(t *testing.T) {
+	for _, c := range visibleCommands(rootCommand()) {
+		if usage := c.UsageString(); strings.Contains(usage, "[=true") || strings.Contains(usage, "(default false)") {
+			t.Errorf("%s:\n%s", c.CommandPath(), usage)
+		}
+	}
+}

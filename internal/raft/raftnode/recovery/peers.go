@@ -74,7 +74,8 @@ func CheckPeers(cfg transport.Config, voters [][]int32, patience time.Duration) 
 const runningPeersAdvice = "run `lockstep status` on those nodes. For a recovery drill, use a network that cannot reach them. To abandon their data, stop them first"
 
 const rejectedPeerAdvice = "correct that cause, and start this node again; recover it only if it then has no majority. " +
-	"If the address now belongs to another machine, give the lost node an unused address with --set raft.peers=ID=HOST:PORT,..."
+	"If the address now belongs to another machine, confirm that the lost node is down, and give it an unused address with " +
+	"--set raft.peers=ID=HOST:PORT,..."
 
 // runningPeers returns the members that respond, and those of them that report a majority. It fails if a peer has already been
 // recovered, or cannot be asked although it runs.
