@@ -50,8 +50,8 @@ func (b *backupBench) measured(program string, args ...string) (took time.Durati
 
 // export reads topics from the store, and with kcat directly from a broker. Both have their files in the page cache.
 func (b *backupBench) export() {
+	ctx, store := b.t.Context(), stores.Directory(b.t) // it is removed after the nodes have stopped
 	b.start(harness.ClusterOpts{})
-	ctx, store := b.t.Context(), stores.Directory(b.t)
 	sizes := []int{100, harness.EnvInt(b.t, "BENCH_MIB", 1024)}
 	var topics []string
 	for _, mib := range sizes {
