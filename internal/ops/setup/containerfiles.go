@@ -158,14 +158,6 @@ func (p *Plan) programToCopy() []string {
 	return []string{`"$(command -v lockstep)"`}
 }
 
-// sudo returns what precedes a command that needs root. The steps for containers are not run as root.
-func (p *Plan) sudo() string {
-	if p.Containers == nil {
-		return ""
-	}
-	return "sudo "
-}
-
 // startContainers shows the commands on the machine of a new node.
 func (w *page) startContainers(p *Plan, n Node) {
 	w.head("On %s:", n.Name)
