@@ -115,7 +115,7 @@ func TestRecreatedTopicIsRestoredUnderItsClients(t *testing.T) {
 	c.commit("classic", "orders", 1)
 	c.commit("modern", "orders", 1)
 	c.prints(1, backupCommand, []string{"now"}, 0)
-	c.produce(c.client(c.kafka(1)), "orders", "lost", 1, 2)
+	doubtful := c.produce(c.client(c.kafka(1)), "orders", "doubtful", 1, 2)[0] // a further point may follow at any time
 	c.deleteTopic(1, "orders")
 
 	c.createTopic(1, "orders", 1)
@@ -127,7 +127,7 @@ func TestRecreatedTopicIsRestoredUnderItsClients(t *testing.T) {
 	stopWriting := c.keepWriting("orders", 1)
 	stopCommitting := c.keepCommitting("orders")
 
-	c.prints(2, restoreCommand, []string{"orders", "--yes"}, 0, `orders +3 `, `15 offsets come back`, `partition 0: 0 to \d+ become 7 to `,
+	c.prints(2, restoreCommand, []string{"orders", "--yes"}, 0, `orders +3 `, `1[5-7] offsets come back`, `partition 0: 0 to \d+ become 7 to `,
 		`group "classic" skips nothing`, `restored; `)
 	plain := c.produce(c.client(c.kafka(1)), "orders", "later", 1, 1)[0]
 	committed := stopCommitting()
@@ -137,7 +137,8 @@ func TestRecreatedTopicIsRestoredUnderItsClients(t *testing.T) {
 	last := c.produce(c.client(c.kafka(1)), "orders", "last", 1, 1)[0]
 
 	got, offsets := c.valuesUpTo("orders", last[0])
-	if !slices.Equal(got[:15], slices.Concat(old[0], early)) || offsets[4] != 4 || offsets[5] != 7 {
+	stored := slices.Index(offsets, 7) - len(old[0])
+	if stored < 0 || !slices.Equal(got[:15+stored], slices.Concat(old[0], doubtful[:stored], early)) || offsets[4] != 4 {
 		t.Errorf("the topic begins with %q at %v", got[:15], offsets[:15])
 	}
 	all := slices.Concat(old[0], early, plain, committed, last)
