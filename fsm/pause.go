@@ -83,6 +83,16 @@ func (c *Catalog) UnfinishedRestores() (all []FinalEnds) {
 	return all
 }
 
+// RestoresTopicInUse reports whether a restore has paused a topic, or has deleted one that it has yet to write again.
+func (c *Catalog) RestoresTopicInUse() bool {
+	for t := range c.PendingTopics() {
+		if t.Pause != nil || t.RestoreSources != nil {
+			return true
+		}
+	}
+	return c.UnfinishedRestores() != nil
+}
+
 // finishRestore is called when a topic of that name has been restored.
 func (c *Catalog) finishRestore(name string) {
 	for i := range c.names.finalEnds {

@@ -44,6 +44,12 @@ func TestRestoreDeletesOnlyATopicThatHasStayedPaused(t *testing.T) {
 	deletion := func(revision uint64, partitions int32) DeleteTopic {
 		return DeleteTopic{Topic: id, ForRestore: &ForRestore{Revision: revision, Partitions: partitions, Sources: sources}}
 	}
+	wantRestoring := func(want bool, when string) {
+		if got := c.Catalog.RestoresTopicInUse(); got != want {
+			t.Errorf("%s, a restore is under way: %t", when, got)
+		}
+	}
+	wantRestoring(false, "before the pause")
 	const refused = "has changed since"
 	c.do(refused, KindDeleteTopic, deletion(0, 1))
 	c.do("", KindPauseTopic, pause)
@@ -56,8 +62,11 @@ func TestRestoreDeletesOnlyATopicThatHasStayedPaused(t *testing.T) {
 	c.do(refused, KindDeleteTopic, deletion(1, 1))
 	c.do(refused, KindDeleteTopic, deletion(3, 2))
 
+	wantRestoring(true, "during the pause")
 	c.do("", KindDeleteTopic, deletion(3, 1))
+	wantRestoring(true, "during the deletion")
 	c.do("", KindTopicClosed, TopicClosed{Topic: id, Ends: []int64{4}})
+	wantRestoring(true, "after the deletion")
 	catalog := reload(t, c.Group).Catalog
 	if ends := catalog.FinalEnds(); !slices.Equal(ends[0].RestoreSources, sources) || !slices.Equal(catalog.Adoption.Waiting, []string{"t"}) {
 		t.Errorf("the catalog has %+v, and clients wait for %q", ends, catalog.Adoption.Waiting)

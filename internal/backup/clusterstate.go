@@ -24,6 +24,8 @@ type Cluster interface {
 	Read(ctx context.Context, node int32, tp fsm.TP, from int64) (repair.Stretch, error)
 	// CommitNotes commits the backup's bookkeeping to the catalog. The notes may be committed even if it returns an error.
 	CommitNotes(ctx context.Context, notes fsm.BackupNotes) error
+	// Restoring reports whether a restore has paused or deleted a topic in use, and has not finished.
+	Restoring(ctx context.Context) (bool, error)
 	// Now returns the cluster's time, and whether a majority agrees with it.
 	Now() (time.Time, bool)
 }

@@ -83,6 +83,30 @@ func TestOneNodesShortKeepDeletesNothing(t *testing.T) {
 	}
 }
 
+type restoringWorld struct {
+	*world
+	restoring bool
+}
+
+func (w *restoringWorld) Restoring(context.Context) (bool, error) { return w.restoring, nil }
+
+func TestNothingExpiresBeforeARestoreHasFinished(t *testing.T) {
+	w := &restoringWorld{world: newWorld(t, 1)}
+	_, a := newMemoryStore()
+	u := newUploader(a, w)
+	for _, w.restoring = range []bool{true, false} {
+		for range 10 {
+			w.nowMs += testKeep.Milliseconds() / 2
+			w.write(plain, nil)
+			w.catchUp(u)
+			w.maintain(u)
+		}
+		if first := must(a.List(t.Context(), testFolder)).Generations[0].Number; (first == 1) != w.restoring {
+			t.Errorf("the oldest generation is %d, and a restore is unfinished: %t", first, w.restoring)
+		}
+	}
+}
+
 type unconfirmedClock struct{ *world }
 
 func (w unconfirmedClock) Now() (time.Time, bool) {
@@ -159,6 +183,8 @@ func (h blockingStore) Put(ctx context.Context, name string, data []byte) error 
 
 // idleWorld is a world without activity, whose clock another goroutine may read.
 type idleWorld struct{ *world }
+
+func (idleWorld) Restoring(context.Context) (bool, error) { return false, nil }
 
 func (idleWorld) Now() (time.Time, bool) { return time.Now(), true }
 

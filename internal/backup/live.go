@@ -61,6 +61,14 @@ func (l *Live) CommitNotes(ctx context.Context, notes fsm.BackupNotes) error {
 	return err
 }
 
+func (l *Live) Restoring(ctx context.Context) (restoring bool, err error) {
+	if err := l.Requests.CatalogCurrent(ctx); err != nil {
+		return false, err
+	}
+	l.Node.Catalog().Read(func(g *fsm.Group) { restoring = g.Catalog.RestoresTopicInUse() })
+	return restoring, nil
+}
+
 func (l *Live) origin(c *fsm.Catalog) string {
 	if c.TopicSeed == 0 {
 		return ""

@@ -200,6 +200,9 @@ func (k *maintainer) expire(ctx context.Context, c *clusterListing) (more bool, 
 		return k.readSuccessor(ctx, now)
 	}
 
+	if err := k.checkNoRestore(ctx); err != nil {
+		return false, err
+	}
 	g := expired[0]
 	if k.dailyPass != nil && k.dailyPass.generation.ID == g.ID { // the daily pass would report the deleted objects as damage
 		k.dailyPass = nil
@@ -211,6 +214,17 @@ func (k *maintainer) expire(ctx context.Context, c *clusterListing) (more bool, 
 	c.generations = c.generations[1:]
 	k.u.listingDue.Store(true)
 	return true, nil
+}
+
+// checkNoRestore fails while the backup may have the only copy of a topic that was in use.
+func (k *maintainer) checkNoRestore(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	restoring, err := k.u.cluster.Restoring(ctx)
+	if restoring {
+		return errors.New("a restore that has not finished may need them")
+	}
+	return err
 }
 
 func (k *maintainer) readSuccessor(ctx context.Context, now time.Time) (more bool, err error) {

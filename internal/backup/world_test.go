@@ -252,6 +252,8 @@ func (w *world) clean(tp fsm.TP, node int32) {
 
 var bankOffset = format.GroupTP{Group: "bank\xff", TP: format.TP{Topic: 1}}
 
+func (w *world) Restoring(context.Context) (bool, error) { return false, nil }
+
 func (w *world) Now() (time.Time, bool) {
 	w.nowMs++
 	return time.UnixMilli(w.nowMs), true
