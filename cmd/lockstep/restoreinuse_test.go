@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -54,12 +55,16 @@ func (c *inCluster) keepCommitting(topic string) (stop func() []string) {
 }
 
 // groupMember consumes in the background, and commits what it has read.
-type groupMember struct{ seen watch.Value[[]string] }
+type groupMember struct {
+	client *kgo.Client
+	seen   watch.Value[[]string]
+}
 
 func (c *inCluster) joinGroup(group, topic string, opts ...kgo.Opt) *groupMember {
 	m := new(groupMember)
 	cl := c.client(c.kafka(1), append(opts, kgo.ConsumerGroup(group), kgo.ConsumeTopics(topic), kgo.HeartbeatInterval(100*time.Millisecond),
 		kgo.AutoCommitInterval(100*time.Millisecond), kgo.FetchMaxWait(100*time.Millisecond), kgo.FetchIsolationLevel(kgo.ReadCommitted()))...)
+	m.client = cl
 	ctx, cancel := context.WithCancel(c.ctx)
 	var polling sync.WaitGroup
 	polling.Go(func() {
@@ -124,11 +129,17 @@ func TestRecreatedTopicIsRestoredUnderItsClients(t *testing.T) {
 	for _, m := range members {
 		c.awaitSeen(m, early)
 	}
+	memberID, generation := members[0].client.GroupMetadata()
 	stopWriting := c.keepWriting("orders", 1)
 	stopCommitting := c.keepCommitting("orders")
 
 	c.prints(2, restoreCommand, []string{"orders", "--yes"}, 0, `orders +3 `, `1[5-7] offsets come back`, `partition 0: 0 to \d+ become 7 to `,
 		`group "classic" skips nothing`, `restored; `)
+	// A member that stayed would commit its position over the restored offset.
+	heartbeat := &kmsg.HeartbeatRequest{Group: "classic", MemberID: memberID, Generation: generation}
+	if code := c.request(1, heartbeat).(*kmsg.HeartbeatResponse).ErrorCode; code != kerr.UnknownMemberID.Code {
+		t.Errorf("a member from before the restore gets %v", kerr.ErrorForCode(code))
+	}
 	plain := c.produce(c.client(c.kafka(1)), "orders", "later", 1, 1)[0]
 	committed := stopCommitting()
 	for _, r := range stopWriting() {
@@ -239,6 +250,9 @@ func TestLostRestoreOfATopicInUseIsRepeated(t *testing.T) {
 	mend := c.damageLastRecords(plan)
 	c.must(client.StartRestore(c.ctx, addr, plan.ID))
 	c.awaitOutput(3, statusCommand, nil, 0, `is stalled.*it is damaged`)
+	if topic := c.nodes[2].app.Monitor().View().Topics.Named("orders"); topic == nil || topic.ID != plan.Merge.InUse {
+		t.Fatal("the topic in use was deleted, although the backup is damaged")
+	}
 	want = append(want, c.produce(c.client(c.kafka(1)), "orders", "while the backup is damaged", 1, 1)[0]...)
 
 	c.nodes[2].stopBroker()
