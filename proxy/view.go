@@ -132,6 +132,8 @@ type Topic struct {
 	EpochOffset int32
 	// Imported is set if the topic was adopted or restored, so its records may be those of that earlier topic.
 	Imported bool
+	// Recreated is set if a deleted topic had the same name.
+	Recreated bool
 
 	// Before returns a partition's previous config while a config change is in progress, and false once Config applies to it. It
 	// is nil if Config applies to all partitions.

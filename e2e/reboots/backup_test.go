@@ -52,9 +52,7 @@ func (s *site) startAuditClients() *auditClients {
 	check(s.t, err)
 	s.t.Cleanup(func() { check(s.t, errors.Join(consumer.Kill9(), c.pythonProcess.Kill9())) })
 
-	// A topic that was created again takes any first sequence. If that is the second batch in flight, Java retries the first one
-	// until it expires.
-	c.javaProducer = harness.StartJavaProducer(s.t, s.dir, []string{bootstrap}, audited, 50, "max.in.flight.requests.per.connection=1")
+	c.javaProducer = harness.StartJavaProducer(s.t, s.dir, []string{bootstrap}, audited, 50)
 	return c
 }
 

@@ -179,6 +179,7 @@ func (c *fakeCluster) CreateTopic(ctx context.Context, spec proxy.TopicSpec) err
 	c.update(func(v *proxy.View) {
 		c.last.topic++
 		nt := &proxy.Topic{ID: c.last.topic, KafkaID: [16]byte{1, 15: byte(c.last.topic)}, Name: spec.Name, Config: spec.Config}
+		nt.Recreated = spec.Name == recreatedTopic
 		for range spec.Partitions {
 			nt.Partitions = append(nt.Partitions, proxy.Partition{Leader: 1, Replicas: []int32{1, 2, 3}, ISR: []int32{1, 2, 3}})
 		}

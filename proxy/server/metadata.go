@@ -21,7 +21,7 @@ import (
 //   - Leader epochs follow the terms of the Raft groups, so they may rise by more than one.
 //   - A topic that awaits adoption is LEADER_NOT_AVAILABLE, which clients retry. So is any unknown topic until this
 //     node has heard from the catalog's leader.
-//   - An auto-created topic is shown with its leaders if it has them within autoCreateWait.
+//   - An auto-created topic is shown with its leaders if it has them within autoCreateWait, unless it was recreated.
 //   - If the authorization probe fails, the connection is closed, so that the client tries another node. A client that
 //     knows no topics yet, and names some, first gets LEADER_NOT_AVAILABLE if the broker is down.
 //   - A node that is still starting closes the connection if all topics are asked for, because its list may lack some.
@@ -200,6 +200,11 @@ func metadataTopic(v *proxy.View, nodes map[int32]proxy.Endpoint, name string, c
 	mt.Topic = kmsg.StringPtr(name)
 	mt.AuthorizedOperations = rights.NoOperations
 	t := v.Shown(name)
+	if _, awaited := created[name]; awaited && t != nil && t.Recreated {
+		// Batches for the deleted topic may wait behind this request. If Java learns the new id before they are refused, its next
+		// batch overtakes them, and it retries them until they expire.
+		t = nil
+	}
 	if t == nil {
 		mt.ErrorCode = missingTopicCode(v, name, created)
 		return mt

@@ -155,6 +155,20 @@ func TestAutoCreate(t *testing.T) {
 	}
 }
 
+// recreatedTopic is a name that the fake cluster remembers from a deleted topic.
+const recreatedTopic = "recreated"
+
+// Kafka never shows a topic in the response that creates it, and Java's producer depends on that after a deletion.
+func TestRecreatedTopicIsShownOnlyInALaterResponse(t *testing.T) {
+	c := newFixture(t, nil).dial()
+	for i, want := range []int16{kerr.LeaderNotAvailable.Code, 0} {
+		got := do[*kmsg.MetadataResponse](c, 12, metadataOf(true, recreatedTopic)).Topics[0]
+		if hasID := got.TopicID != proxy.NoTopicID; got.ErrorCode != want || hasID != (want == 0) {
+			t.Errorf("response %d: %+v", i, got)
+		}
+	}
+}
+
 // TestAutoCreateIsBounded: many names lead to few creations, each once, and a slow catalog does
 // not delay the response.
 func TestAutoCreateIsBounded(t *testing.T) { simulate(t, autoCreateIsBounded) }

@@ -49,6 +49,7 @@ func (pb *Publisher) previousSettings(t *fsm.CatalogTopic) func(int32) (map[stri
 func (in *topicInputs) buildTopic(t *fsm.CatalogTopic) *proxy.Topic {
 	out := &proxy.Topic{ID: t.ID, KafkaID: t.KafkaID(in.seed), Name: t.Name, Config: t.Config, Partitions: make([]proxy.Partition, t.Opened)}
 	out.EpochOffset, out.Imported = t.EpochOffset, t.Adopted != nil
+	out.Recreated = t.Recreated
 	if t.KnownAs != nil {
 		out.Epochs = t.KnownAs.Epochs
 	}
