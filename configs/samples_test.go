@@ -197,7 +197,7 @@ func formatValue(v reflect.Value) string {
 
 // The configuration to begin with is valid.
 func TestManualsConfigurationIsValid(t *testing.T) {
-	text, err := os.ReadFile("../docs/start/install.md")
+	text, err := os.ReadFile("../docs/start/systemd.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -49,7 +49,7 @@ func brokerUnitCommand() *cobra.Command {
 func guardBroker(cmd *cobra.Command, unit string) error {
 	const refusal = "the broker does not start, because clients might bypass its node: %w\n" +
 		"If the broker's file has moved, run lockstep migrate with --unit and --broker-config. " +
-		"See docs/operating/adopt.md#tools-that-write-serverproperties"
+		"See docs/start/systemd.md#tools-that-write-serverproperties"
 
 	file, _ := configFile(cmd)
 	s, err := setup.ReadBrokerService(file, unit)
@@ -70,7 +70,7 @@ func guardBroker(cmd *cobra.Command, unit string) error {
 	}
 
 	if changed {
-		fmt.Fprintf(cmd.OutOrStdout(), "%q had lost Lockstep's lines, and has them again: see docs/operating/adopt.md#tools-that-write-serverproperties\n", s.File)
+		fmt.Fprintf(cmd.OutOrStdout(), "%q had lost Lockstep's lines, and has them again: see docs/start/systemd.md#tools-that-write-serverproperties\n", s.File)
 	}
 	return s.KeepProtections(cfg)
 }

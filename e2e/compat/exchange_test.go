@@ -68,6 +68,7 @@ type exchangeRun struct {
 // newExchangeRun starts the first broker. It returns nil outside the test's own network.
 func newExchangeRun(t *testing.T, version, settings string) *exchangeRun {
 	guide, page, dist := guideSteps(t), pageSteps(t, exchangePage), harness.KafkaWithZooKeeper(t, version)
+	page[0].lines = slices.Concat(kafkaInstallation(t), page[0].lines)
 	_, err := harness.AppJars()
 	check(t, err)
 	if os.Geteuid() != 0 {

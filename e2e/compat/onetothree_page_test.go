@@ -13,6 +13,7 @@ import (
 const (
 	guidePage    = "../docs/start/from-one-to-three.md"
 	exchangePage = "../docs/operating/exchange.md"
+	installPage  = "../docs/start/install.md"
 	// mostLines lead from a clone to three members. One for both new machines counts once.
 	mostLines = 10
 )
@@ -41,7 +42,11 @@ func readSteps(t *testing.T, page string) (steps []pageStep, others int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, block := range shellBlock.FindAllStringSubmatch(string(text), -1) {
+	return stepsIn(string(text))
+}
+
+func stepsIn(text string) (steps []pageStep, others int) {
+	for _, block := range shellBlock.FindAllStringSubmatch(text, -1) {
 		lines := strings.Split(block[1], "\n")
 		on := onMachines.FindStringSubmatch(lines[0])
 		if strings.HasPrefix(lines[0], "# with Compose, on ") { // deploy/compose-move-check runs these
@@ -58,6 +63,20 @@ func readSteps(t *testing.T, page string) (steps []pageStep, others int) {
 		steps = append(steps, step)
 	}
 	return steps, others
+}
+
+// kafkaInstallation returns the commands behind the link "Install Kafka" of other pages.
+func kafkaInstallation(t *testing.T) []string {
+	t.Helper()
+	const heading = "Install Kafka"
+	for _, section := range readSections(t, installPage, "") {
+		block := shellBlock.FindStringSubmatch(section)
+		if headingOf(section) == heading && block != nil {
+			return strings.Split(block[1], "\n")
+		}
+	}
+	t.Fatalf("%s has no commands under %q", installPage, heading)
+	return nil
 }
 
 // commandsOf returns what an operator types on a machine. "a && b" is two commands, and a loop

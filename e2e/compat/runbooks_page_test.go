@@ -36,6 +36,18 @@ func readRunbook(t *testing.T, page string) []*shownCommand {
 }
 
 func readCommands(t *testing.T, page, firstHeading string) (commands []*shownCommand) {
+	for _, section := range readSections(t, page, firstHeading) {
+		heading := headingOf(section)
+		if shellBlock.MatchString(section) && heading != "With Compose" && heading != "In Kubernetes" {
+			t.Fatalf("%s, %q: nothing would run its sh block: write a console block", page, heading)
+		}
+		commands = append(commands, consoleCommands(t, page, section)...)
+	}
+	return commands
+}
+
+// readSections returns the sections of a page from firstHeading on. Each begins with the text of its heading.
+func readSections(t *testing.T, page, firstHeading string) []string {
 	text, err := os.ReadFile(page)
 	check(t, err)
 
@@ -43,25 +55,27 @@ func readCommands(t *testing.T, page, firstHeading string) (commands []*shownCom
 	if start < 0 {
 		t.Fatalf("%s has no heading %q", page, firstHeading)
 	}
+	return anyHeading.Split(string(text[start:]), -1)
+}
 
-	for _, section := range anyHeading.Split(string(text[start:]), -1) {
-		heading, _, _ := strings.Cut(section, "\n")
-		if shellBlock.MatchString(section) && heading != "With Compose" && heading != "In Kubernetes" {
-			t.Fatalf("%s, %q: nothing would run its sh block: write a console block", page, heading)
+func headingOf(section string) string {
+	heading, _, _ := strings.Cut(section, "\n")
+	return heading
+}
+
+func consoleCommands(t *testing.T, page, section string) (commands []*shownCommand) {
+	heading := headingOf(section)
+	for _, block := range consoleBlock.FindAllStringSubmatch(section, -1) {
+		first, rest, _ := strings.Cut(block[1], "\n$ ")
+		on := onMachines.FindStringSubmatch(first)
+		if on == nil {
+			t.Fatalf(`%s, %q: a block does not begin with "# on kafka-N" and a command`, page, heading)
 		}
 
-		for _, block := range consoleBlock.FindAllStringSubmatch(section, -1) {
-			first, rest, _ := strings.Cut(block[1], "\n$ ")
-			on := onMachines.FindStringSubmatch(first)
-			if on == nil {
-				t.Fatalf(`%s, %q: a block does not begin with "# on kafka-N" and a command`, page, heading)
-			}
-
-			for machine := range strings.SplitSeq(on[1], " and ") {
-				for command := range strings.SplitSeq(rest, "\n$ ") {
-					lines := strings.Split(command, "\n")
-					commands = append(commands, &shownCommand{heading: heading, machine: machine, line: lines[0], prints: lines[1:]})
-				}
+		for machine := range strings.SplitSeq(on[1], " and ") {
+			for command := range strings.SplitSeq(rest, "\n$ ") {
+				lines := strings.Split(command, "\n")
+				commands = append(commands, &shownCommand{heading: heading, machine: machine, line: lines[0], prints: lines[1:]})
 			}
 		}
 	}

@@ -11,15 +11,36 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// lostMachineHeading begins the section of the tutorial that a reader follows only after a disaster.
-const lostMachineHeading = "If the machine is lost"
+const (
+	// lostMachineHeading begins the section of the tutorial that a reader follows only after a disaster.
+	lostMachineHeading = "If the machine is lost"
+	// growthHeading is where a reader of the tutorial enters the guide to three machines.
+	growthHeading = "\n## If Lockstep already runs\n"
+)
 
-// TestTutorial is a part of make runbooks. It runs every other command of docs/start/one-machine.md as it stands, beside a broker
+// tutorialCommands returns the commands of the tutorial for one machine, and then those of the guide that add two more.
+func tutorialCommands(t *testing.T) []*shownCommand {
+	commands := readCommands(t, "../docs/start/one-machine.md", "")
+	for _, section := range readSections(t, guidePage, growthHeading) {
+		steps, _ := stepsIn(section) // TestFromOneToThreeIsShort refuses a block without machines
+		for _, step := range steps {
+			for _, machine := range step.machines {
+				for _, line := range step.lines {
+					commands = append(commands, &shownCommand{heading: headingOf(section), machine: machine, line: line})
+				}
+			}
+		}
+		commands = append(commands, consoleCommands(t, guidePage, section)...)
+	}
+	return commands
+}
+
+// TestTutorial is a part of make runbooks. It runs the tutorial's commands as they stand, except those for a lost machine, beside a broker
 // that has a topic. The cluster of three at its end must have that topic's records on every broker.
 //
 // Environment: RUNBOOKS_ONLY, which must match "tutorial".
 func TestTutorial(t *testing.T) {
-	commands := readCommands(t, "../docs/start/one-machine.md", "")
+	commands := tutorialCommands(t)
 	s := newTutorialSite(t)
 	if s == nil {
 		return
@@ -35,7 +56,7 @@ func TestTutorial(t *testing.T) {
 
 // TestTutorialWithALostMachine is TestTutorial with the loss of the only machine before the others are added.
 func TestTutorialWithALostMachine(t *testing.T) {
-	commands := readCommands(t, "../docs/start/one-machine.md", "")
+	commands := tutorialCommands(t)
 	loss := slices.IndexFunc(commands, func(c *shownCommand) bool { return c.heading == lostMachineHeading })
 	if loss < 0 {
 		t.Fatalf("the tutorial has no commands under %q", lostMachineHeading)
@@ -48,6 +69,9 @@ func TestTutorialWithALostMachine(t *testing.T) {
 	for i, c := range commands {
 		if i == loss {
 			s.loseOnlyMachine()
+			for _, line := range kafkaInstallation(t) {
+				s.do(1, line)
+			}
 		}
 		s.enter(c)
 	}

@@ -194,7 +194,7 @@ func (b *Broker) flagSettings() (kafkaconf.Properties, error) {
 	args := invocation.fields()
 	if f.saslArg != "" && strings.Contains(strings.Join(args, " "), f.saslArg) {
 		return nil, fmt.Errorf("the container %q has %s, and its users cannot be read: "+
-			"set up the first node by hand (docs/start/install.md#configure-a-cluster-by-hand)", b.Service, f.saslArg)
+			"set up the first node by hand (docs/start/systemd.md#configure-a-cluster-by-hand)", b.Service, f.saslArg)
 	}
 	if values, _ := extractFlag(args, f.listenFlag); values == nil && f.configFile != "" && b.HostPath(f.configFile) != "" {
 		return nil, fmt.Errorf("the container %q has its listeners in %s, which the generated flags would silently replace: "+

@@ -221,7 +221,7 @@ func (b *Broker) check() error {
 		return fmt.Errorf("the container %q has a network_mode that is neither host nor bridge: give it a network of its own", b.Service)
 	case byScript && b.knownFamily() == nil && !b.hasBrokerVariables():
 		return fmt.Errorf("the image of the container %q is not known, and neither a variable nor its command sets its listeners: %s; "+
-			"for a broker that is not Kafka, see docs/start/install.md#configure-a-cluster-by-hand", b.Service, advice)
+			"for a broker that is not Kafka, see docs/start/systemd.md#configure-a-cluster-by-hand", b.Service, advice)
 	case byScript && setsListeners.MatchString(b.startLine()):
 		return fmt.Errorf("the command of the container %q sets its listeners, and would override the new ones: %s", b.Service, advice)
 	}

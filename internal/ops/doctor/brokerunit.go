@@ -19,7 +19,7 @@ const (
 	brokerFileName = "broker's file"
 	brokerUnitName = "broker's unit"
 
-	toolsPage = "docs/operating/adopt.md#tools-that-write-serverproperties"
+	toolsPage = "docs/start/systemd.md#tools-that-write-serverproperties"
 )
 
 // localBroker is what this machine shows of the node's broker. Only root sees the broker's process.

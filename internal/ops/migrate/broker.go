@@ -93,7 +93,7 @@ func unitOf(pid int, units []unitState, named bool) (string, error) {
 	switch {
 	case !named:
 		return "", fmt.Errorf("no systemd unit is known to run the broker (process %d): name its unit with --unit; "+
-			"if it has none, see docs/operating/adopt.md#migrate-by-hand", pid)
+			"if it has none, see docs/operating/migrate.md#migrate-by-hand", pid)
 	case len(units) != 1 || units[0].active != "active":
 		return "", errors.New("--unit names no single unit that is active: systemctl status " + strconv.Itoa(pid) + " shows the broker's")
 	case units[0].mainPID != 0 && !descends(pid, units[0].mainPID):

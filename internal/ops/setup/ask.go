@@ -59,7 +59,7 @@ func (b *Broker) ask(ctx context.Context, admin *broker.Admin, addr, protocol st
 	users, err := admin.Users(ctx) // only for advice, and many brokers have none
 	if errors.Is(err, broker.ErrUnsupported) && broker.OffersSCRAM(b.Settings) {
 		b.notes = append(b.notes, "No request lists or sets this broker's SCRAM users, as before Kafka 2.7. Create each on every new broker itself, "+
-			"before its node starts: see docs/operating/adopt.md.")
+			"before its node starts: see docs/operating/before-migrating.md#older-kafka-releases.")
 	}
 	for _, u := range users {
 		b.Users = append(b.Users, strconv.Quote(u.Name))

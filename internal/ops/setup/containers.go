@@ -83,7 +83,7 @@ func (p *Plan) takeContainer(b *Broker, o Options) (notes []string, err error) {
 		return nil, nil
 	}
 	if b.Kind != c.Kind() {
-		return nil, fmt.Errorf("the broker is of the kind %s, and init does not know how to change the address in its image %s: see docs/start/install.md#configure-a-cluster-by-hand", b.Kind, c.Image)
+		return nil, fmt.Errorf("the broker is of the kind %s, and init does not know how to change the address in its image %s: see docs/start/systemd.md#configure-a-cluster-by-hand", b.Kind, c.Image)
 	}
 	p.Version = privateVersion
 	p.Containers = &Containers{Broker: c, Image: o.Image, BrokerImage: cmp.Or(o.BrokerImage, container.DefaultImage), settings: b.Settings, clusterID: b.ClusterID,
