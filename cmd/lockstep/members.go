@@ -59,7 +59,7 @@ nodes. Topics left on the broker would be quarantined, because without the old d
 cannot verify that their records are the cluster's.
 
 After a split brain, the node may be a member of another cluster with the same cluster.id. The
-command then requires --discard: see docs/operating/members.md#if-there-are-two-clusters.`,
+command then requires --discard: see docs/operating/split-brain.md.`,
 			Example: `  lockstep members replace 2`,
 		}, admin.MemberReplace, "accepted: the old node %d is leaving the Raft groups; "+
 			"keep its data, and start the new one as in docs/operating/lost-machine.md\n"))

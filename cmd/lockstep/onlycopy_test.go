@@ -45,7 +45,7 @@ func (c *inCluster) refusal(id int32, record string) string {
 // foundAnew does what the page that a message names says for the only copy, and returns the command with which it ends.
 func (c *inCluster) foundAnew(said string) (command []string) {
 	c.t.Helper()
-	page := regexp.MustCompile(`keep the broker's data, which may be the only copy.* see (\S+)#if-no-other-broker-has-everything`).FindStringSubmatch(said)
+	page := regexp.MustCompile(`keep the broker's data, which may be the only copy.* see (\S+/only-copy\.md)`).FindStringSubmatch(said)
 	if page == nil {
 		c.t.Fatalf("the node says: %s", said)
 	}
@@ -53,7 +53,7 @@ func (c *inCluster) foundAnew(said string) (command []string) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	steps := regexp.MustCompile("(?s)## If no other broker has everything.*Stop all nodes.*Move each `data_dir` aside.*?empty file named `(\\S+)`" +
+	steps := regexp.MustCompile("(?s)# If no other broker has everything.*Stop all nodes.*Move each `data_dir` aside.*?empty file named `(\\S+)`" +
 		".*remove `raft.join` and `raft.founders`.*Start the nodes.*?Run `lockstep ([^`]+)`").FindStringSubmatch(string(manual))
 	if steps == nil {
 		c.t.Fatalf("%s lacks a step", page[1])

@@ -83,7 +83,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has {{ $value }} records that are not replicated"
           description: "Only this machine has these records, in its data_dir or on its broker. Produce them to the cluster or discard them. `lockstep status` names the topics and the next step."
-          runbook: docs/operating/quarantine.md#saved-records
+          runbook: docs/operating/saved-records.md
       - alert: LockstepBrokerLags
         expr: lockstep_broker_lag_seconds > 30 or lockstep_broker_lag_entries > 10000
         for: 2m

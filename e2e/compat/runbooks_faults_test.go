@@ -59,7 +59,7 @@ func (s *site) wantKafka(id int, version string) {
 
 // loseAllButAnArchive leaves the archive of one broker, and a new cluster that has never run.
 func (s *site) loseAllButAnArchive() {
-	s.follow(s.pages["restore"], "Back up one")
+	s.follow(s.pages["broker-archive"], "Back up one")
 	kept := filepath.Join(s.dir, "kafka.tar")
 	check(s.t, os.Rename(filepath.Join(s.host(2).dir, "home/kafka.tar"), kept))
 

@@ -11,10 +11,7 @@ import (
 	"testing"
 )
 
-var runbookPages = []string{"lost-machine", "full-disk", "deleted-topic", "lost-majority", "add-node", "reboot", "restore"}
-
-// runbookStarts has the heading at which the runbook begins, for pages that explain something else first.
-var runbookStarts = map[string]string{"restore": "\n## Copies of the brokers' files\n"}
+var runbookPages = []string{"lost-machine", "full-disk", "deleted-topic", "lost-majority", "add-node", "reboot", "broker-archive"}
 
 // shownCommand is a command of a runbook on one machine, with the lines that the page shows below it.
 type shownCommand struct {
@@ -32,11 +29,11 @@ var (
 
 // readRunbook returns the commands of a page's console blocks. Only the sections on containers may have other commands.
 func readRunbook(t *testing.T, page string) []*shownCommand {
-	return readCommands(t, "../docs/operating/"+page+".md", runbookStarts[page])
+	return readCommands(t, "../docs/operating/"+page+".md")
 }
 
-func readCommands(t *testing.T, page, firstHeading string) (commands []*shownCommand) {
-	for _, section := range readSections(t, page, firstHeading) {
+func readCommands(t *testing.T, page string) (commands []*shownCommand) {
+	for _, section := range readSections(t, page, "") {
 		heading := headingOf(section)
 		if shellBlock.MatchString(section) && heading != "With Compose" && heading != "In Kubernetes" {
 			t.Fatalf("%s, %q: nothing would run its sh block: write a console block", page, heading)

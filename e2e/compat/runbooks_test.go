@@ -25,12 +25,12 @@ var runbookCases = []struct {
 	{"one-retention", (*site).createClicks, "full-disk", []string{"Or keep its newer records"}},
 	{"reboot", func(*site) {}, "reboot", []string{"Which broker", "Reboot"}},
 	{"upgrade-kafka", (*site).upgradeKafka, "reboot", []string{"Go back"}},
-	{"broker-backup", func(*site) {}, "restore", []string{"Back up one"}},
+	{"broker-backup", func(*site) {}, "broker-archive", []string{"Back up one"}},
 	{"lost-machine", (*site).loseMachine, "lost-machine", []string{"1.", "2.", "3.", "4.", "5."}},
 	{"lost-data-dir", (*site).loseDataDir, "lost-machine", []string{"If only `data_dir`", "4.", "5."}},
 	{"lost-broker-disk", (*site).loseBrokersDisk, "lost-machine", []string{"If only the broker's", "5."}},
 	{"lost-majority", (*site).loseMajority, "lost-majority", []string{"1.", "3.", "4.", "5."}},
-	{"broker-restore", (*site).loseAllButAnArchive, "restore", []string{"Restore a broker's"}}, // the new cluster has no backup
+	{"broker-restore", (*site).loseAllButAnArchive, "broker-archive", []string{"Restore a broker's"}}, // the new cluster has no backup
 	{"add-node", func(*site) {}, "add-node", []string{"1.", "2.", "3.", "4."}},
 	{"another-name", (*site).loseMachine, "lost-machine", []string{"If the new machine has another name"}},
 }

@@ -20,7 +20,7 @@ const (
 
 // tutorialCommands returns the commands of the tutorial for one machine, and then those of the guide that add two more.
 func tutorialCommands(t *testing.T) []*shownCommand {
-	commands := readCommands(t, "../docs/start/one-machine.md", "")
+	commands := readCommands(t, "../docs/start/one-machine.md")
 	for _, section := range readSections(t, guidePage, growthHeading) {
 		steps, _ := stepsIn(section) // TestFromOneToThreeIsShort refuses a block without machines
 		for _, step := range steps {

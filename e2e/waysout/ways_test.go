@@ -71,7 +71,7 @@ func (r *run) restoreSite() {
 	r.awaitHealth()
 }
 
-// beginNewCluster follows "If no other broker has everything" of docs/operating/restore.md.
+// beginNewCluster follows docs/operating/only-copy.md.
 func (r *run) beginNewCluster() {
 	r.awaitGokaOffset()
 	r.loseNodes()

@@ -103,7 +103,7 @@ func unreplicatedWarnings(a *announce.Announcement) []string {
 		return nil
 	}
 	return []string{fmt.Sprintf("node %d has %d records that no other node has: keep its data_dir/saved and its broker's data, "+
-		"and see docs/operating/quarantine.md#saved-records", a.Node, a.Recovery.Saved+a.Recovery.Unsaved)}
+		"and see docs/operating/saved-records.md", a.Node, a.Recovery.Saved+a.Recovery.Unsaved)}
 }
 
 // refusedPartitions lists the partitions in which brokers reject a committed batch, if node id is unreachable. Its broker may

@@ -17,7 +17,7 @@ func (c *Controller) checkOwnRecords(ctx context.Context, id int32) error {
 	}
 	if r := a.Recovery; r != nil && r.Saved+r.Unsaved > 0 {
 		return fmt.Errorf("node %d has %d records that no other node has: produce or discard them as in "+
-			"docs/operating/quarantine.md#saved-records, or stop that node to go on without them", id, r.Saved+r.Unsaved)
+			"docs/operating/saved-records.md, or stop that node to go on without them", id, r.Saved+r.Unsaved)
 	}
 
 	var waiting []string

@@ -16,7 +16,7 @@ func (l *departure) decideAlone(ctx context.Context) error {
 	kept, err := l.readKept(ctx)
 	if errors.Is(err, standalone.ErrNoState) {
 		return fmt.Errorf("%w, so nothing is changed. Only release 1.5.0 and later write it. Start the node, or begin a new cluster on "+
-			"the broker's records as docs/operating/restore.md says, and leave without --force", err)
+			"the broker's records as docs/operating/only-copy.md says, and leave without --force", err)
 	}
 	if err != nil {
 		return fmt.Errorf("nothing is changed: %w", err)

@@ -15,7 +15,7 @@ import (
 const recoveryBrokerTimeout = 10 * time.Second
 
 // adviceBootstrap is the next step if the Raft logs cannot be recovered. It preserves the broker's records.
-const adviceBootstrap = "bootstrap a new cluster on this broker's files: docs/operating/restore.md#if-no-other-broker-has-everything"
+const adviceBootstrap = "bootstrap a new cluster on this broker's files: docs/operating/only-copy.md"
 
 // checkBroker returns errStaleDataDir if the broker has committed records that are missing from the Raft logs. After a recovery, the
 // check at startup cannot find such records, because they then have an earlier producer epoch. Their partitions would stay

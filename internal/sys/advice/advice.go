@@ -25,7 +25,7 @@ func Defuse(text string) string { return strings.ReplaceAll(text, Next, ", next:
 // Replace is the advice for a member whose data_dir is unusable. The cluster rejects the replacement unless other brokers have all
 // of the member's records.
 const Replace = "keep the broker's data, which may be the only copy; stop this node, and run `lockstep members replace` with its id at another node, as in docs/operating/lost-machine.md. " +
-	"If there is no other node, or the command refuses, see docs/operating/restore.md#if-no-other-broker-has-everything"
+	"If there is no other node, or the command refuses, see docs/operating/only-copy.md"
 
 // Firewall follows the advice to start a node that cannot be reached. The blocking firewall may be that of either machine.
 const Firewall = "if it runs, open the nodes' ports (by default 7400 and 7501) in the firewall of every machine"

@@ -47,7 +47,7 @@ const UndrainUnlessExchanged = "when its maintenance is over, run lockstep excha
 var ofNodes = []Description{
 	{TwoClusters, Problem, "Split brain: two clusters have the same `cluster.id`, and neither has the other's records.",
 		"stop the clients, keep all disks, and choose which cluster to keep",
-		"docs/operating/members.md#if-there-are-two-clusters"},
+		"docs/operating/split-brain.md"},
 	{NoMajority, Problem, "Some or all Raft groups have lost their majority (quorum), so they acknowledge no writes.",
 		"run lockstep status on those machines, and start the nodes that are down; recover only if their disks are permanently lost",
 		"docs/operating/lost-majority.md"},
@@ -119,7 +119,7 @@ var ofNodes = []Description{
 		"docs/operating/configuration.md#settings-that-must-agree"},
 	{RecoveredNodeRefused, Warning, "A node that `lockstep recover` has turned into a separate cluster is trying to connect to this cluster.",
 		"stop the recovered node, or keep clients away from it, and keep its disks",
-		"docs/operating/lost-majority.md#if-the-wrong-node-was-recovered"},
+		"docs/operating/split-brain.md#if-the-wrong-node-was-recovered"},
 	{Drained, Warning, "A node is drained, so it leads only if no other node can.",
 		"when its maintenance is over, run lockstep undrain with its id",
 		"docs/operating/reboot.md"},

@@ -112,7 +112,7 @@ var ofReplicas = []Description{
 		"docs/reference/limits.md#deleted-topics"},
 	{SavedRecords, Warning, "A machine has records that are not in the cluster.",
 		"keep that machine's disks, and run lockstep saved on it to list the records",
-		"docs/operating/quarantine.md#saved-records"},
+		"docs/operating/saved-records.md"},
 	{RecoveredTransaction, Warning, "After `lockstep recover`, a transaction's outcome differs between its partitions.",
 		"tell the owners of those topics",
 		"docs/applications/transactions.md#after-a-lost-majority"},

@@ -184,7 +184,7 @@ func TestRecoverRefusesAnOldDataDir(t *testing.T) {
 		r.must(os.RemoveAll(m.dataDir()))
 		r.must(os.Rename(old, m.dataDir()))
 
-		if err := r.runRecover(); err == nil || !strings.Contains(err.Error(), "restore.md#if-no-other-broker-has-everything") {
+		if err := r.runRecover(); err == nil || !strings.Contains(err.Error(), "only-copy.md") {
 			r.t.Fatalf("the result of the recovery is %v", err)
 		}
 

@@ -11,7 +11,7 @@ import (
 )
 
 // Page is the manual page that explains how to resolve a split brain.
-const Page = "docs/operating/members.md#if-there-are-two-clusters"
+const Page = "docs/operating/split-brain.md"
 
 // opening begins every Message.
 const opening = "there are two clusters with one cluster.id"

@@ -109,7 +109,7 @@ func (r *Refusals) noteOther(format string, node int32) {
 	if time.Since(r.otherAt) >= twoClustersFor {
 		r.other = finding.New(finding.TwoClusters, format, node).
 			WithNext("choose the cluster that stays, stop the nodes of the other one, and keep their disks").
-			WithPage("docs/operating/lost-majority.md#if-there-are-two-clusters")
+			WithPage("docs/operating/split-brain.md#after-a-recovery")
 	}
 	r.otherAt = time.Now()
 }
