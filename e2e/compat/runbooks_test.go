@@ -111,12 +111,29 @@ func (s *site) follow(page []*shownCommand, sections ...string) {
 		for _, c := range page {
 			if strings.HasPrefix(c.heading, section) {
 				found = true
+				s.installKafka(c)
 				s.enter(c)
 			}
 		}
 		if !found {
 			s.t.Fatalf("the page has no commands under %q", section)
 		}
+	}
+}
+
+var kafkaFlag = regexp.MustCompile(`--kafka (/opt/kafka_2\.13-([\d.]+))`)
+
+// installKafka follows the runbooks' link "Install Kafka", if the command names a release that its machine does not have.
+func (s *site) installKafka(c *shownCommand) {
+	named := kafkaFlag.FindStringSubmatch(c.line)
+	if named == nil {
+		return
+	}
+
+	shownVersion := strings.TrimPrefix(siteKafka, "/opt/kafka_2.13-")
+	commands := strings.ReplaceAll(strings.Join(kafkaInstallation(s.t), "\n"), shownVersion, named[2])
+	if out, err := s.output(s.hosts[c.machine], "test ! -d "+named[1]+" || exit 0\n"+commands); err != nil {
+		s.t.Fatalf("install Kafka %s on %s: %v\n%s", named[2], c.machine, err, out)
 	}
 }
 

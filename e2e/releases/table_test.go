@@ -14,16 +14,36 @@ import (
 // section is the part of docs/reference/compat.md that this test writes.
 func (c comparison) section(kafkaVersion string) string {
 	return harness.OldClientsHeading + fmt.Sprintf(`
-%s runs an application on each release below, with producers, a consumer in a group and a transactional producer. All run at once with default settings, first on a native cluster of Apache Kafka %s and then on Lockstep. They start on a single broker, and keep running through the migration, a drain, a kill, a rolling restart, a replaced machine, a deleted topic, and that topic's creation under the same name. [The test's README](../../e2e/releases/README.md) has the details.
+%s runs an application on each release below, with producers, a consumer in a group and a transactional producer. All run with default settings, first on a native cluster of Apache Kafka %s and then on Lockstep. They start on a single broker, and keep running through the migration, a drain, a kill, a rolling restart, a replaced machine, a deleted topic, and that topic's creation under the same name.
 
-- **As on Kafka** says "yes" if every client continues on Lockstep wherever it continues on Kafka, loses no record, and sends at most %d times as many requests while idle.
-- **Idle requests** are those of %.0f seconds on Lockstep and on Kafka, after the step in which Lockstep compares worst.
-- **Fails on Kafka too** names the clients that had not continued on the native cluster %.0f seconds after the others, and the first step in which that happened. The second producer and the second consumer are those of the deleted topic. A producer whose default is %s can lose acknowledged records on Kafka when a leader changes.
+"Yes" means that every client continues on Lockstep wherever it continues on Kafka, loses no record, and sends at most %d times as many requests while idle. On Kafka too, many releases have a client that stops when its topic is deleted or created again, and a producer whose default is %s can lose acknowledged records when a leader changes. [The test's README](../../e2e/releases/README.md) has the method, and [its list of releases](../../e2e/releases/list_test.go) has their known bugs.
 
 %s
-`, "`make old-clients`", kafkaVersion, requestFactor, idleFor.Seconds(), kafkaLimit.Seconds(), "`acks=1`", c.table())
+`, "`make old-clients`", kafkaVersion, requestFactor, "`acks=1`", c.libraryTable())
 }
 
+// libraryTable has a row for each library. A release that does worse on Lockstep gets a row of its own.
+func (c comparison) libraryTable() string {
+	type row struct{ library, verdict string }
+	var rows []row
+	versions := make(map[row][]string)
+	for _, r := range c.releases {
+		key := row{r.library, c.verdict(r)}
+		if versions[key] == nil {
+			rows = append(rows, key)
+		}
+		versions[key] = append(versions[key], r.version)
+	}
+
+	var b strings.Builder
+	b.WriteString("| Library | Releases | As on Kafka |\n|---|---|---|\n")
+	for _, key := range rows {
+		fmt.Fprintf(&b, "| %s | %s | %s |\n", key.library, strings.Join(versions[key], ", "), key.verdict)
+	}
+	return b.String()
+}
+
+// table has the details of each release, for the test's log.
 func (c comparison) table() string {
 	var b strings.Builder
 	b.WriteString("| Release | Year | As on Kafka | Idle requests | Fails on Kafka too | Known bug of the release |\n|---|---|---|---|---|---|\n")
