@@ -79,7 +79,8 @@ func (a *Allowed) add(who string) error {
 func parseNetwork(text string) (netip.Prefix, error) {
 	network, err := netip.ParsePrefix(text)
 	if addr, notOne := netip.ParseAddr(text); notOne == nil && addr.Zone() == "" {
-		network, err = netip.PrefixFrom(addr, addr.BitLen()), nil
+		network = netip.PrefixFrom(addr, addr.BitLen())
+		err = nil
 	}
 	switch {
 	case err != nil:

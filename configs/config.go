@@ -308,7 +308,8 @@ func (c Config) Resolve() Config {
 	if len(c.AdvertisedListeners) == 0 {
 		c.AdvertisedListeners = slices.Clone(c.Listeners)
 	}
-	c.Listeners, c.AdvertisedListeners = c.withProtocols(c.Listeners), c.withProtocols(c.AdvertisedListeners)
+	c.Listeners = c.withProtocols(c.Listeners)
+	c.AdvertisedListeners = c.withProtocols(c.AdvertisedListeners)
 	own, _ := c.ownPeer()
 	c.Raft.Advertise = cmp.Or(c.Raft.Advertise, own.Address)
 	c.Raft.Listen = cmp.Or(c.Raft.Listen, c.Raft.Advertise)

@@ -51,7 +51,8 @@ func (t *keyTable) walk(typ reflect.Type, prefix string, index []int) {
 		}
 		l := leaf{path: path, index: at}
 		t.paths = append(t.paths, path)
-		t.byPath[path], t.byEnv[envName(path)] = l, l
+		t.byPath[path] = l
+		t.byEnv[envName(path)] = l
 	}
 }
 

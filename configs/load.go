@@ -253,7 +253,8 @@ func (w *fileWalk) sequence(l leaf, n *yaml.Node) {
 func (w *fileWalk) peer(n *yaml.Node, path string) (string, bool) {
 	values := map[string]string{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
-		key, value := n.Content[i], n.Content[i+1]
+		key := n.Content[i]
+		value := n.Content[i+1]
 		if key.Value != "id" && key.Value != "address" {
 			w.errs = append(w.errs, fmt.Errorf("%w %s.%s (line %d): did you mean %s?", ErrUnknownKey, path, shownKey(key.Value), key.Line,
 				nearest(key.Value, []string{"id", "address"})))

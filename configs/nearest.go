@@ -28,7 +28,8 @@ func (t *keyTable) nearMiss(name string) (path string, near bool) {
 const misplaced = 2
 
 func keyDistance(name, candidate string) int {
-	flatName, flat := flatten(name), flatten(candidate)
+	flatName := flatten(name)
+	flat := flatten(candidate)
 	d := levenshtein.ComputeDistance(flatName, flat)
 	if flatName != "" && strings.HasPrefix(flat, flatName) {
 		d = min(d, 1+len(flat)-len(flatName), 2) // name lacks its end

@@ -58,7 +58,8 @@ func (c *Config) anchorDataDir(file string) {
 		return
 	}
 	if beside, err := filepath.Abs(filepath.Join(filepath.Dir(file), c.DataDir)); err == nil {
-		c.writtenDataDir, c.DataDir = c.DataDir, beside
+		c.writtenDataDir = c.DataDir
+		c.DataDir = beside
 	}
 }
 

@@ -177,7 +177,7 @@ func collectDocs(mapping *yaml.Node, prefix string, docs map[string]string) {
 
 func commentText(comment string) string {
 	var words []string
-	for _, line := range strings.Split(comment, "\n") {
+	for line := range strings.SplitSeq(comment, "\n") {
 		words = append(words, strings.Fields(strings.TrimLeft(line, "# "))...)
 	}
 	return strings.Join(words, " ")

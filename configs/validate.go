@@ -142,7 +142,8 @@ func (c Config) validateListeners(p *problems) {
 	if len(c.Listeners) == 0 {
 		p.missing("listeners", "say where clients connect, such as PLAINTEXT://127.0.0.1:9092")
 	}
-	names, addresses := map[string]bool{}, map[string]bool{}
+	names := map[string]bool{}
+	addresses := map[string]bool{}
 	for _, l := range c.Listeners {
 		c.validateListener(p, "listeners", l)
 		if names[l.Name] {
@@ -151,7 +152,8 @@ func (c Config) validateListeners(p *problems) {
 		if addresses[l.Address()] {
 			p.add("listeners", l, "two listeners have this address", "give each its own port")
 		}
-		names[l.Name], addresses[l.Address()] = true, true
+		names[l.Name] = true
+		addresses[l.Address()] = true
 	}
 	advertised := map[string]bool{}
 	for _, l := range c.AdvertisedListeners {
@@ -222,7 +224,8 @@ func (c Config) validatePeers(p *problems) {
 	if len(c.Raft.Peers) > maxPeers {
 		p.add("raft.peers", formatList(c.Raft.Peers), "too many nodes", fmt.Sprintf("list at most %d; 3 or 5 is usual", maxPeers))
 	}
-	ids, addresses := map[int32]bool{}, map[string]bool{}
+	ids := map[int32]bool{}
+	addresses := map[string]bool{}
 	for _, peer := range c.Raft.Peers {
 		if host, ok := p.address("raft.peers", peer.Address); ok && isUnspecified(host) {
 			p.add("raft.peers", peer, "peers cannot connect to this host", "write the name or address of that node")
@@ -236,7 +239,8 @@ func (c Config) validatePeers(p *problems) {
 		if addresses[peer.Address] {
 			p.add("raft.peers", peer, "two peers have this address", "give every node its own address")
 		}
-		ids[peer.ID], addresses[peer.Address] = true, true
+		ids[peer.ID] = true
+		addresses[peer.Address] = true
 	}
 	if c.Node.ID < 1 {
 		return // reported by validateIdentity
@@ -350,7 +354,8 @@ func (c Config) validateLimits(p *problems) bool {
 
 // validateMemory refuses settings that may need more than limits.memory_budget.
 func (c Config) validateMemory(p *problems) {
-	budget, clients := c.Limits.MemoryBudget, c.Limits.MaxInflightBytes
+	budget := c.Limits.MemoryBudget
+	clients := c.Limits.MaxInflightBytes
 	next := "raise limits.memory_budget, or lower raft.max_entry_bytes, raft.groups or limits.max_inflight_bytes"
 	fitting := c.maxFittingAppendEntries()
 	if fitting == 0 {

@@ -37,11 +37,13 @@ func (s Size) String() string {
 // ParseSize reads a Size. It refuses negative numbers, fractions, and decimal units, which
 // often mean binary ones.
 func ParseSize(text string) (Size, error) {
-	unit, number := Size(1), strings.ToLower(strings.TrimSpace(text))
+	unit := Size(1)
+	number := strings.ToLower(strings.TrimSpace(text))
 	for _, u := range sizeUnits {
 		name := strings.ToLower(u.name)
 		if rest, ok := strings.CutSuffix(strings.TrimSuffix(number, "b"), name[:2]); ok {
-			unit, number = u.size, strings.TrimSpace(rest)
+			unit = u.size
+			number = strings.TrimSpace(rest)
 			break
 		}
 	}

@@ -24,7 +24,7 @@ func adoptedLog(topic uint64, start int64) ([]byte, AdoptedPartition) {
 		raw = append(raw, b...)
 		stamped := kafkawire.Batch(slices.Clone(b))
 		kafkawire.SetProducer(stamped, partlog.ProducerID(topic), 0, partlog.Adopted(p.End).Sequence)
-		p.Hash = partlog.Position{Hash: p.Hash}.Advance(partlog.Item{Header: partlog.Header{Base: p.End, CRC: stamped.CRC()}, Length: len(stamped)}).Hash
+		p.Hash = partlog.Position{Hash: p.Hash}.Advance(partlog.Item{Base: p.End, CRC: stamped.CRC(), Length: len(stamped)}).Hash
 		p.Last = partlog.Header{Base: p.End, Count: b.Count(), CRC: stamped.CRC(), Sequence: partlog.Adopted(p.End).Sequence}
 		p.End += int64(b.Count())
 		p.HashPoints = append(p.HashPoints, partlog.HashPoint{Offset: p.End, Hash: p.Hash, Sequence: partlog.Adopted(p.End).Sequence})

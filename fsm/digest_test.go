@@ -51,7 +51,7 @@ func TestDigestTellsAppliedEntriesApart(t *testing.T) {
 // Nodes of different releases compare their digests. If this test fails, raise DigestVersion.
 func TestDigestOfStoredStatesIsPinned(t *testing.T) {
 	var all digest
-	for _, version := range strings.Fields("1 2 3 5 7 8 9 10 11 12 12-epochs 13 13-shares 14 15-authorizer") {
+	for version := range strings.FieldsSeq("1 2 3 5 7 8 9 10 11 12 12-epochs 13 13-shares 14 15-authorizer") {
 		text, err := os.ReadFile("testdata/state-v" + version + ".hex")
 		if err != nil {
 			t.Fatal(err)

@@ -117,7 +117,7 @@ func TestMemoryIsWhatTheHeapHolds(t *testing.T) {
 		}},
 		{"a partition of a share group", 10_000, func(h *heldState, i int) {
 			key := sharestate.Key{Group: fmt.Sprint("group-", i/100), TP: inTurn(i)}
-			h.apply(Binary(&sharestate.Open{Head: sharestate.Head{Key: key, StateEpoch: h.raft.StateEpoch(), Term: 1}}))
+			h.apply(Binary(&sharestate.Open{Key: key, StateEpoch: h.raft.StateEpoch(), Term: 1}))
 		}},
 		{"a topic with one", 500, func(h *heldState, i int) { h.create(fmt.Sprint("topic-", i), 1) }},
 		{"an empty partition", 3000, func(h *heldState, i int) {

@@ -22,7 +22,7 @@ func TestAppendAssignsOffsetsSequencesAndTheHash(t *testing.T) {
 		if r.Verdict != Appended || r.TP != testTP || r.BaseOffset != int64(offset) || r.Count != count || m.item(r).Sequence != seq || m.item(r).CRC != crc || m.item(r).HashBefore != hash {
 			t.Fatalf("batch %d: %+v, want offset %d, sequence %d, crc %x", i, r, offset, seq, crc)
 		}
-		hash = partlog.Position{Hash: hash}.Advance(partlog.Item{Header: partlog.Header{Base: int64(offset), CRC: crc}, Length: len(b)}).Hash
+		hash = partlog.Position{Hash: hash}.Advance(partlog.Item{Base: int64(offset), CRC: crc, Length: len(b)}).Hash
 		offset += uint64(count)
 		seq += count
 	}

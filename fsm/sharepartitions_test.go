@@ -21,7 +21,7 @@ func inTerm(t testing.TB, g *Group, want Verdict, cmds ...Command) *Group {
 
 var (
 	jobs     = TP{Topic: 1}
-	jobsHead = sharestate.Head{Key: sharestate.Key{Group: "s", TP: jobs}, Term: 3}
+	jobsHead = sharestate.Head{Group: "s", TP: jobs, Term: 3}
 	openJobs = Control(KindOpenAdopted, Open{Topic: 1, Name: "jobs", Total: 1, Partitions: []int32{0}, Adopted: &Adopted{Partitions: []AdoptedPartition{{End: 50}}}})
 )
 

@@ -231,7 +231,7 @@ func TestStateWithTransactionalIDs(t *testing.T) {
 func FuzzTransactionalIDs(f *testing.F) {
 	raw := everyTransactionState(f).Encode()
 	f.Add(raw[4:len(raw)-4], []byte{})
-	by := txnids.Requester{ID: "empty", ProducerEpoch: txnids.ProducerEpoch{Producer: ClientProducerBase + 4, Epoch: 1}, Connection: 9, Accepted: 99}
+	by := txnids.Requester{ID: "empty", Producer: ClientProducerBase + 4, Epoch: 1, Connection: 9, Accepted: 99}
 	for _, cmd := range []Command{Binary(&txnids.InitProducer{Requester: by, TimeoutMs: 5, Unused: 6, MaxIDs: 7}), Binary(&txnids.AddToTransaction{Requester: by, NowMs: 5, Partitions: []TP{inOrders}, Groups: []string{"g"}}),
 		Binary(&txnids.StageOffsets{Requester: by, Term: ledgerTerm, Group: "g", Offsets: []consumers.OffsetToCommit{{TP: inOrders, Offset: 1, Metadata: "m", LeaderEpoch: 0}}}), Binary(&txnids.DecideTransaction{Requester: by, Commit: true})} {
 		f.Add(raw[4:len(raw)-4], append([]byte{byte(cmd.Kind - KindInitProducer)}, cmd.Body...))
@@ -266,7 +266,7 @@ func BenchmarkTransactionalIDs(b *testing.B) {
 			g, n := newLedger(b).Group, int64(0)
 			one := func() {
 				n++
-				by := txnids.Requester{ID: fmt.Sprint(n), ProducerEpoch: txnids.ProducerEpoch{Producer: n}}
+				by := txnids.Requester{ID: fmt.Sprint(n), Producer: n}
 				_, err := g.ApplyInTerm(ledgerTerm, g.Index+1, EncodeEntry(0, []Command{Binary(&txnids.InitProducer{Requester: by, TimeoutMs: 1, Unused: n, MaxIDs: ids}),
 					Binary(&txnids.AddToTransaction{Requester: by, NowMs: 1, Partitions: []TP{inOrders}, Groups: []string{"g"}}), Binary(&txnids.StageOffsets{Requester: by, Term: ledgerTerm, Group: "g", Offsets: []consumers.OffsetToCommit{{TP: inOrders}}}),
 					Binary(&txnids.DecideTransaction{Requester: by, Commit: true}), Control(KindCompleteTransaction, txnids.CompleteTransaction{Number: uint64(n)})}))

@@ -44,7 +44,7 @@ func TestLifeOfATransaction(t *testing.T) {
 		p.complete()
 	}
 	l.is("the next one", p.add(inOrders), nil)
-	if next := p.known(); next.Current != (partlog.Transaction{Number: 2, Writer: partlog.Writer{Producer: first.Producer, Turn: 1}}) || len(next.Partitions) != 1 {
+	if next := p.known(); next.Current != (partlog.Transaction{Number: 2, Producer: first.Producer, Turn: 1}) || len(next.Partitions) != 1 {
 		t.Errorf("%+v follows %+v", next, first)
 	}
 	for _, late := range []Command{Control(KindAbortTransaction, txnids.AbortTransaction{Number: 1}), Control(KindCompleteTransaction, txnids.CompleteTransaction{Number: 1}),
@@ -258,7 +258,7 @@ func TestSwitchOfTransactions(t *testing.T) {
 func TestFeederKeepsNoTransactionalIDs(t *testing.T) {
 	l := newLedger(t)
 	l.producer("a").add(inOrders)
-	l.applyOne(Binary(&txnids.InitProducer{Requester: txnids.Requester{ID: "b"}, TimeoutMs: 1, Unused: 1, MaxIDs: 10}))
+	l.applyOne(Binary(&txnids.InitProducer{ID: "b", TimeoutMs: 1, Unused: 1, MaxIDs: 10}))
 	if ids, unended := l.ids().Count(); ids+unended != 0 {
 		t.Errorf("%d ids, %d transactions", ids, unended)
 	}

@@ -75,19 +75,20 @@ type QuotaChange struct {
 
 // String describes the quota's entity and key for operators.
 func (q Quota) String() string {
-	text := q.Key + " of"
+	var text strings.Builder
+	text.WriteString(q.Key + " of")
 	for _, part := range []struct {
 		kind, name string
 		is         NameKind
 	}{{"user", q.User, q.UserIs}, {"client id", q.Client, q.ClientIs}} {
 		switch part.is {
 		case NameDefault:
-			text += " the default " + part.kind
+			text.WriteString(" the default " + part.kind)
 		case NameGiven:
-			text += fmt.Sprintf(" %s %.100q", part.kind, part.name)
+			text.WriteString(fmt.Sprintf(" %s %.100q", part.kind, part.name))
 		}
 	}
-	return text
+	return text.String()
 }
 
 // User names one SCRAM credential (KIP-554).

@@ -152,7 +152,8 @@ func Intersect(served []API, brokers []kmsg.ApiVersionsResponseApiKey) []API {
 func narrow(api API, broker []kmsg.ApiVersionsResponseApiKey) (API, bool) {
 	for _, theirs := range broker {
 		if theirs.ApiKey == api.Key {
-			api.Min, api.Max = max(api.Min, theirs.MinVersion), min(api.Max, theirs.MaxVersion)
+			api.Min = max(api.Min, theirs.MinVersion)
+			api.Max = min(api.Max, theirs.MaxVersion)
 			return api, api.Min <= api.Max
 		}
 	}
@@ -173,7 +174,9 @@ func ApiVersionsResponse(version int16, offered []API) *kmsg.ApiVersionsResponse
 
 func advertise(api API) kmsg.ApiVersionsResponseApiKey {
 	row := kmsg.NewApiVersionsResponseApiKey()
-	row.ApiKey, row.MinVersion, row.MaxVersion = api.Key, api.Min, api.Max
+	row.ApiKey = api.Key
+	row.MinVersion = api.Min
+	row.MaxVersion = api.Max
 	if api.Key == keyProduce {
 		row.MinVersion = advertisedProduceMin
 	}

@@ -59,11 +59,14 @@ func ShowLostAppendTime(records []byte) {
 // The checksum must be correct. MarkAppendTime returns false and changes nothing if the
 // records cannot be read or shifted.
 func MarkAppendTime(b Batch) bool {
-	appendTime, shift := b.MaxTimestamp(), int64(0)
+	appendTime := b.MaxTimestamp()
+	shift := int64(0)
 	if b.Count() > 0 {
-		oldest, newest := int64(math.MaxInt64), int64(math.MinInt64)
+		oldest := int64(math.MaxInt64)
+		newest := int64(math.MinInt64)
 		err := visitWithOwnTimestamps(b, DefaultMaxDecompressedBytes, func(r Record) bool {
-			oldest, newest = min(oldest, r.TimestampMs), max(newest, r.TimestampMs)
+			oldest = min(oldest, r.TimestampMs)
+			newest = max(newest, r.TimestampMs)
 			return true
 		})
 		shift = appendTime - newest

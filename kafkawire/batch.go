@@ -205,7 +205,8 @@ func CRCWithProducer(b Batch, producerID int64, epoch int16, baseSequence int32)
 // SetProducer replaces the producer fields of b and corrects the checksum, which must be correct before. The base
 // offset stays. Never use it on a transactional batch, which must keep its producer.
 func SetProducer(b Batch, producerID int64, epoch int16, baseSequence int32) {
-	crc, id := CRCWithProducer(b, producerID, epoch, baseSequence), identity(producerID, epoch, baseSequence)
+	crc := CRCWithProducer(b, producerID, epoch, baseSequence)
+	id := identity(producerID, epoch, baseSequence)
 	copy(b[offProducerID:], id[:])
 	binary.BigEndian.PutUint32(b[offCRC:], crc)
 }

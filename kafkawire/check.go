@@ -143,7 +143,8 @@ func CheckPart(records []byte, lim *Limits) (Part, *Rejection) {
 		return Part{}, rejection
 	}
 	made, rejection := rewriteBatch(b, lim)
-	if left := lim.reserve(int64(len(made.Batch))); rejection == nil {
+	left := lim.reserve(int64(len(made.Batch)))
+	if rejection == nil {
 		rejection = left
 	}
 	if rejection != nil {
@@ -162,7 +163,8 @@ func checkAsSent(b Batch, lim *Limits) (recordsFound, *Rejection) {
 		return recordsFound{}, rejection
 	}
 	found, rejection := checkRecords(b, lim, nil)
-	if left := lim.reserve(0); rejection == nil {
+	left := lim.reserve(0)
+	if rejection == nil {
 		rejection = left
 	}
 	return found, rejection

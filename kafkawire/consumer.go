@@ -22,7 +22,7 @@ func ConsumerVersion(b []byte) int16 {
 }
 
 func readConsumer(b []byte, shape []field, into interface{ ReadFrom([]byte) error }) error {
-	w := shapeWalk{reader: reader{buf: b}, version: ConsumerVersion(b)}
+	w := shapeWalk{buf: b, version: ConsumerVersion(b)}
 	w.fields(shape, false)
 	if w.version < 0 || w.err != nil || into.ReadFrom(b) != nil {
 		return fmt.Errorf("read %T: %w", into, ErrMalformed)

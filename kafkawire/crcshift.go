@@ -48,8 +48,8 @@ func mulMod(a, b uint32) (product uint32) {
 // crcShift returns the CRC-32C of a message after n zero bytes are appended to it. Both are
 // without the complements, and n is not negative.
 func crcShift(crc uint32, n int) uint32 {
-	for k := 0; n != 0 && k < shiftBits; k, n = k+1, n>>1 {
-		if n&1 == 0 {
+	for k := 0; n>>k != 0 && k < shiftBits; k++ {
+		if n>>k&1 == 0 {
 			continue
 		}
 		t := &shiftTables[k]

@@ -41,7 +41,8 @@ func Cut(b Batch, from int64, limit int) (Batch, error) {
 	if !b.ChecksumOK() {
 		return nil, fmt.Errorf("cut the batch at offset %d: %w: its checksum does not match", b.BaseOffset(), ErrMalformed)
 	}
-	inflated, written := scratch.Get().(*[]byte), scratch.Get().(*[]byte)
+	inflated := scratch.Get().(*[]byte)
+	written := scratch.Get().(*[]byte)
 	defer scratch.Put(inflated)
 	defer scratch.Put(written)
 	c := cutting{of: b, plain: (*written)[:0], last: b.BaseOffset() + int64(b.LastOffsetDelta())}
@@ -49,7 +50,8 @@ func Cut(b Batch, from int64, limit int) (Batch, error) {
 	if err == nil {
 		err = c.take(records, from)
 	}
-	if *written = c.plain; err != nil {
+	*written = c.plain
+	if err != nil {
 		return nil, fmt.Errorf("cut the batch at offset %d: %w: %w", b.BaseOffset(), ErrMalformed, err)
 	}
 	if len(c.ends) == 0 {
@@ -57,7 +59,9 @@ func Cut(b Batch, from int64, limit int) (Batch, error) {
 	}
 	// Estimate the compression ratio from the whole batch first, then from the previous attempt.
 	room := int64(min(max(limit, 0), math.MaxInt32) - BatchHeaderLen)
-	plain, packed, n := len(records), len(b)-BatchHeaderLen, len(c.ends)
+	plain := len(records)
+	packed := len(b) - BatchHeaderLen
+	n := len(c.ends)
 	for {
 		guess := room * int64(plain) / int64(packed)
 		if b.Codec() != codecNone {
@@ -68,7 +72,9 @@ func Cut(b Batch, from int64, limit int) (Batch, error) {
 		if err != nil || len(out) <= limit || n == 1 {
 			return out, err
 		}
-		plain, packed, n = c.ends[n-1].at, len(out)-BatchHeaderLen, n-1
+		plain = c.ends[n-1].at
+		packed = len(out) - BatchHeaderLen
+		n--
 	}
 }
 
@@ -88,7 +94,8 @@ type recordEnd struct {
 
 // take collects the records from an offset on, and the last record in any case.
 func (c *cutting) take(records []byte, from int64) error {
-	previous, newestMs := int64(-1), int64(-1)
+	previous := int64(-1)
+	newestMs := int64(-1)
 	for range c.of.Count() {
 		record, rest, err := nextRecord(records)
 		if err != nil {
@@ -101,15 +108,18 @@ func (c *cutting) take(records []byte, from int64) error {
 		if r.offsetDelta <= previous || r.offsetDelta > int64(c.of.LastOffsetDelta()) {
 			return errRecordOrder
 		}
-		records, previous = rest, r.offsetDelta
-		offset, first := c.of.BaseOffset()+r.offsetDelta, c.of.BaseOffset()+r.offsetDelta
+		records = rest
+		previous = r.offsetDelta
+		offset := c.of.BaseOffset() + r.offsetDelta
+		first := c.of.BaseOffset() + r.offsetDelta
 		if offset < from && len(rest) > 0 {
 			continue
 		}
 		if len(c.ends) > 0 {
 			first = c.ends[0].offset
 		}
-		r.offsetDelta, newestMs = offset-first, max(newestMs, c.of.BaseTimestamp()+r.timeDelta)
+		r.offsetDelta = offset - first
+		newestMs = max(newestMs, c.of.BaseTimestamp()+r.timeDelta)
 		c.plain = r.appendTo(c.plain)
 		c.ends = append(c.ends, recordEnd{len(c.plain), offset, newestMs})
 	}
@@ -121,8 +131,11 @@ func (c *cutting) take(records []byte, from int64) error {
 
 // batch returns a batch of the first n records.
 func (c *cutting) batch(n int) (Batch, error) {
-	b, be := c.of, binary.BigEndian
-	first, end, last := c.ends[0].offset, c.ends[n-1], c.last
+	b := c.of
+	be := binary.BigEndian
+	first := c.ends[0].offset
+	end := c.ends[n-1]
+	last := c.last
 	if n < len(c.ends) {
 		last = c.ends[n].offset - 1
 	}

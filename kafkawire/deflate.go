@@ -145,7 +145,9 @@ type xerialWriter struct {
 
 // Reset starts a new stream.
 func (w *xerialWriter) Reset(out io.Writer) {
-	w.out, w.started, w.block = out, false, w.block[:0]
+	w.out = out
+	w.started = false
+	w.block = w.block[:0]
 }
 
 // Write implements io.Writer.

@@ -34,14 +34,15 @@ type FetchPartition struct {
 // The smallest encodings in bytes, over all served versions, by which array lengths are
 // checked.
 const (
-	minFetchTopic            = 3  // compact name, array, tags
-	minFetchPartition        = 16 // index, offset, max bytes
-	minForgottenTopic        = 3
-	minFetchRespTopic        = 3
-	minFetchRespPart         = 30 // fixed part, two empty lengths at least
-	minAbortedTxn            = 16
-	fetchMin, fetchMax       = 4, 18
-	sessionlessEpoch   int32 = -1
+	minFetchTopic           = 3  // compact name, array, tags
+	minFetchPartition       = 16 // index, offset, max bytes
+	minForgottenTopic       = 3
+	minFetchRespTopic       = 3
+	minFetchRespPart        = 30 // fixed part, two empty lengths at least
+	minAbortedTxn           = 16
+	fetchMin                = 4
+	fetchMax                = 18
+	sessionlessEpoch  int32 = -1
 )
 
 // PatchFetchRequest changes the body of a Fetch request (versions 4 to 12) in place, so that the local broker can serve
@@ -91,7 +92,7 @@ type fetchWalk struct {
 }
 
 func newFetchWalk(version int16, body []byte) fetchWalk {
-	return fetchWalk{reader: reader{buf: body}, version: version, flexible: version >= 12}
+	return fetchWalk{buf: body, version: version, flexible: version >= 12}
 }
 
 // topic reads a topic's name, or its id in the versions that have one.
@@ -124,7 +125,9 @@ func (w *fetchWalk) request(visit func(FetchPartition)) (FetchRequest, error) {
 	if replica := w.int32(); replica != -1 && w.err == nil {
 		return req, fmt.Errorf("%w: %d", ErrFollowerFetch, replica)
 	}
-	req.MaxWaitMs, req.MinBytes, req.MaxBytes = w.int32(), w.int32(), w.int32()
+	req.MaxWaitMs = w.int32()
+	req.MinBytes = w.int32()
+	req.MaxBytes = w.int32()
 	isolation := w.span(1)
 	req.ReadCommitted = len(isolation) == 1 && isolation[0] == ReadCommitted
 	if w.version >= 7 {

@@ -119,7 +119,8 @@ func (w *fetchWalk) response(visit func(*FetchResponsePartition)) (FetchResponse
 	for range w.array(w.flexible, minFetchRespTopic) {
 		topic := w.topic()
 		for range w.array(w.flexible, minFetchRespPart) {
-			if p = w.responsePartition(topic); w.err != nil {
+			p = w.responsePartition(topic)
+			if w.err != nil {
 				return resp, w.err
 			}
 			visit(&p)
@@ -135,7 +136,8 @@ func (w *fetchWalk) response(visit func(*FetchResponsePartition)) (FetchResponse
 func (w *fetchWalk) responseHead() (resp FetchResponse) {
 	w.int32() // throttle time
 	if w.version >= 7 {
-		resp.ErrorCode, resp.SessionID = w.int16(), w.int32()
+		resp.ErrorCode = w.int16()
+		resp.SessionID = w.int32()
 	}
 	return resp
 }

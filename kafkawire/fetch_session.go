@@ -27,7 +27,8 @@ func FetchSessionOf(version int16, body []byte) (id, epoch int32) {
 		replica = r.int32()
 	}
 	r.span(13) // max wait, min bytes, max bytes, isolation level
-	id, epoch = r.int32(), r.int32()
+	id = r.int32()
+	epoch = r.int32()
 	if version < fetchSessionMin || replica != -1 || r.err != nil {
 		return 0, sessionlessEpoch
 	}
@@ -47,7 +48,8 @@ type FetchOutcome struct {
 
 // Outcome summarizes the partition. It requires version 5 or later, which has the log start offset.
 func (p *FetchResponsePartition) Outcome() FetchOutcome {
-	r, topic := reader{buf: p.head}, p.Topic
+	r := reader{buf: p.head}
+	topic := p.Topic
 	if p.id != nil {
 		topic = p.id
 	}
@@ -90,7 +92,8 @@ func FetchResponseInSession(version int16, body []byte, id int32, needed func(Fe
 func (w *fetchWalk) keepOnly(keep []bool) []byte {
 	w.responseHead()
 	countAt := w.pos
-	topics, kept := w.length(w.flexible), 0
+	topics := w.length(w.flexible)
+	kept := 0
 	countEnd := w.pos
 	out := w.buf[:countEnd]
 	for range topics {

@@ -78,7 +78,8 @@ func (s FetchStream) topic(w *window, t *streamedTopic) {
 		w.fail("the topic was not requested")
 		return
 	}
-	t.name, t.id = append(t.name[:0], name...), append(t.id[:0], id[:]...)
+	t.name = append(t.name[:0], name...)
+	t.id = append(t.id[:0], id[:]...)
 	w.replace(size, t.id)
 }
 
@@ -138,7 +139,8 @@ func (w *window) fail(what string) {
 func (w *window) flush() {
 	if w.err == nil && w.pos > 0 {
 		_, w.err = w.to.Write(w.buf[:w.pos])
-		w.pos, w.end = 0, copy(w.buf, w.buf[w.pos:w.end])
+		w.end = copy(w.buf, w.buf[w.pos:w.end])
+		w.pos = 0
 	}
 }
 
@@ -165,7 +167,8 @@ func (w *window) peek(n int) []byte {
 // next is peek, and steps over the bytes.
 func (w *window) next(n int) []byte {
 	b := w.peek(n)
-	w.pos, w.left = w.pos+len(b), w.left-len(b)
+	w.pos += len(b)
+	w.left -= len(b)
 	return b
 }
 
@@ -181,7 +184,8 @@ func (w *window) replace(n int, id []byte) {
 	after := w.pos + len(id)
 	w.end = after + copy(w.buf[after:], w.buf[w.pos+n:w.end])
 	copy(w.buf[w.pos:], id)
-	w.pos, w.left = after, w.left-n
+	w.pos = after
+	w.left -= n
 }
 
 // skip steps over any number of bytes.

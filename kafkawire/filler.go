@@ -220,7 +220,8 @@ func (f *fillerLayout) sequences(n, size, distance int) {
 	}
 	kind := uint32(0) // raw literals
 	if bytes.Count(literals, literals[:1]) == n {
-		kind, literals = 1, literals[:1] // one repeated literal
+		kind = 1
+		literals = literals[:1] // one repeated literal
 	}
 	h := kind | 3<<2 | uint32(n)<<4
 	b := append([]byte{byte(h), byte(h >> 8), byte(h >> 16)}, literals...)
@@ -231,7 +232,8 @@ func (f *fillerLayout) sequences(n, size, distance int) {
 	}
 	// An offset code c means 1<<c plus c more bits. A distance is encoded as distance+3,
 	// and 1 repeats the last one.
-	code, extra := 0, 0
+	code := 0
+	extra := 0
 	if distance > 0 {
 		code = bits.Len(uint(distance+3)) - 1
 		extra = distance + 3 - 1<<code

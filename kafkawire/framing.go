@@ -44,7 +44,8 @@ func makeSized(out []byte, from int, codec int8, size int) []byte {
 		for len(blocks) > 0 {
 			end := 4 + int(binary.BigEndian.Uint32(blocks))
 			_, n := binary.Uvarint(blocks[4:])
-			out, blocks = append(out, blocks[4+n:end]...), blocks[end:]
+			out = append(out, blocks[4+n:end]...)
+			blocks = blocks[end:]
 		}
 	case codecZstd:
 		descriptor := &out[from+zstdDescriptorAt]

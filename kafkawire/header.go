@@ -59,7 +59,9 @@ const headerlessKey = 7
 // PeekRequest returns API key and version of a request, and −1 if the frame is too short.
 func PeekRequest(frame []byte) (key, version int16) {
 	r := reader{buf: frame}
-	if key, version = r.int16(), r.int16(); r.err != nil {
+	key = r.int16()
+	version = r.int16()
+	if r.err != nil {
 		return -1, -1
 	}
 	return key, version
@@ -125,7 +127,8 @@ var ErrStringTooLong = errors.New("a string is longer than the 32767 bytes that 
 // h's. It returns nil if a string is too long for the protocol.
 func AppendRequest(dst []byte, h RequestHeader, req kmsg.Request) []byte {
 	start := len(dst)
-	h.Key, h.Version = req.Key(), req.GetVersion()
+	h.Key = req.Key()
+	h.Version = req.GetVersion()
 	dst = AppendFrameSize(dst, 0)
 	dst = AppendRequestHeader(dst, h)
 	return finishFrame(req.AppendTo(dst), start)

@@ -127,7 +127,8 @@ func openZstd(body []byte) (io.Reader, func(), error) {
 	z := zstds.Get().(*zstdInflater)
 	large := inflateMemory(codecZstd, body) > 0
 	release := func() {
-		z.rest, z.src = nil, zstdSource{}
+		z.rest = nil
+		z.src = zstdSource{}
 		if !large {
 			zstds.Put(z)
 		}

@@ -53,7 +53,8 @@ func openBlocks(open func(*blockReader) error) (io.Reader, func(), error) {
 func (r *blockReader) Read(p []byte) (int, error) {
 	for r.pos == len(r.out) {
 		if r.err == nil {
-			r.out, r.pos = nil, 0
+			r.out = nil
+			r.pos = 0
 			r.err = r.next()
 		}
 		if r.err != nil {
@@ -165,7 +166,8 @@ func (r *blockReader) openLZ4(body []byte) error {
 	if err != nil {
 		return err
 	}
-	flg, bd := head[4], head[5]
+	flg := head[4]
+	bd := head[5]
 	if binary.LittleEndian.Uint32(head) != lz4Magic ||
 		flg&lz4VersionMask != lz4Version || flg&lz4Independent == 0 || flg&lz4Reserved != 0 ||
 		bd&0x8f != 0 || bd>>4 < 4 {

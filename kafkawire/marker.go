@@ -42,7 +42,8 @@ func (b Batch) Marker() (commit, ok bool) {
 	err := VisitRecords(b, 1<<10, func(r Record) bool {
 		if len(r.Key) >= 4 {
 			kind := binary.BigEndian.Uint16(r.Key[2:])
-			commit, ok = kind == markerCommit, kind == markerCommit || kind == markerAbort
+			commit = kind == markerCommit
+			ok = kind == markerCommit || kind == markerAbort
 		}
 		return false
 	})

@@ -75,7 +75,8 @@ type Plan struct {
 // compatible with any codec: clients send them when compression does not help. Snappy's two framings (framing.go) cannot be
 // mixed. Zstd's can, because every client reads a sized frame.
 func (pl *Plan) Suits(p *Part) bool {
-	codec, apart := p.Batch.Codec(), p.Batch.BaseTimestamp()-pl.baseMs
+	codec := p.Batch.Codec()
+	apart := p.Batch.BaseTimestamp() - pl.baseMs
 	same := codec == pl.codec && (codec != codecSnappy || p.Batch.Sized() == pl.sized)
 	return p.Merges() && (pl.size == 0 ||
 		(same || codec == codecNone || pl.codec == codecNone) && max(apart, -apart) <= maxMergeSpanMs)
@@ -92,7 +93,8 @@ func (pl *Plan) Add(p *Part) {
 		pl.baseMs = p.Batch.BaseTimestamp()
 	}
 	pl.size += p.size
-	pl.codec, pl.sized = max(pl.codec, p.Batch.Codec()), pl.sized || p.Batch.Sized()
+	pl.codec = max(pl.codec, p.Batch.Codec())
+	pl.sized = pl.sized || p.Batch.Sized()
 }
 
 // scratch holds records while they are merged. An idle node keeps none.
@@ -102,9 +104,11 @@ var scratch = sync.Pool{New: func() any { return new([]byte) }}
 // and framing. It compresses at the default level, because a high one would delay the Raft group's other commands. After an error
 // dst is returned unchanged.
 func AppendMerged(dst []byte, parts []*Part) ([]byte, error) {
-	codec, sized := int8(codecNone), false
+	codec := int8(codecNone)
+	sized := false
 	for _, p := range parts {
-		codec, sized = max(codec, p.Batch.Codec()), sized || p.Batch.Sized()
+		codec = max(codec, p.Batch.Codec())
+		sized = sized || p.Batch.Sized()
 	}
 	w := newRecordWriter(append(dst, make([]byte, BatchHeaderLen)...), parts[0].Batch.BaseTimestamp())
 	out := w.out
@@ -196,7 +200,8 @@ func plainRecords(b Batch, most int64, mem *[]byte) ([]byte, error) {
 	defer release()
 	buf := bytes.NewBuffer((*mem)[:0])
 	n, err := buf.ReadFrom(io.LimitReader(r, most+1))
-	if *mem = buf.Bytes(); err == nil && n > most {
+	*mem = buf.Bytes()
+	if err == nil && n > most {
 		err = errInflateBound
 	}
 	return *mem, err
@@ -229,8 +234,10 @@ func (w *recordWriter) copy(records []byte, n int32, baseMs int64, keep bool) (r
 			return nil, err
 		}
 		timestampMs := baseMs + r.timeDelta
-		r.timeDelta, r.offsetDelta = timestampMs-w.baseMs, w.count
-		w.out, w.maxMs = r.appendTo(w.out), max(w.maxMs, timestampMs)
+		r.timeDelta = timestampMs - w.baseMs
+		r.offsetDelta = w.count
+		w.out = r.appendTo(w.out)
+		w.maxMs = max(w.maxMs, timestampMs)
 		w.count++
 	}
 	return records, nil
@@ -238,7 +245,8 @@ func (w *recordWriter) copy(records []byte, n int32, baseMs int64, keep bool) (r
 
 // writeHeader fills in the header of b, which is zero and is followed by the records.
 func (w *recordWriter) writeHeader(b []byte, codec int8) {
-	be, none := binary.BigEndian, identity(-1, -1, -1)
+	be := binary.BigEndian
+	none := identity(-1, -1, -1)
 	be.PutUint32(b[offLength:], uint32(len(b)-batchPrefixLen))
 	be.PutUint32(b[offLeaderEpoch:], math.MaxUint32)
 	b[offMagic] = 2

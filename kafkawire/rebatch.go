@@ -27,10 +27,13 @@ func appendRecords(dst []byte, codec int8, records []Record, producerID int64, e
 	if len(records) == 0 {
 		return dst, fmt.Errorf("make a record batch: %w: no records", ErrMalformed)
 	}
-	base, newest, stamped := records[0].TimestampMs, int64(-1), true
+	base := records[0].TimestampMs
+	newest := int64(-1)
+	stamped := true
 	var body, record []byte
 	for i, r := range records {
-		newest, stamped = max(newest, r.TimestampMs), stamped && r.LogAppendTime
+		newest = max(newest, r.TimestampMs)
+		stamped = stamped && r.LogAppendTime
 		record = append(record[:0], 0)
 		record = binary.AppendVarint(record, r.TimestampMs-base)
 		record = binary.AppendVarint(record, int64(delta(i)))
@@ -71,9 +74,12 @@ func WithRecords(b Batch, records []Record) (Batch, error) {
 // appendNewBatch appends b as from a producer. It fills in the fields that are constant or
 // follow from the others.
 func appendNewBatch(dst []byte, b kmsg.RecordBatch) []byte {
-	start, size := len(dst), BatchHeaderLen+len(b.Records)
-	b.Magic, b.PartitionLeaderEpoch = 2, -1
-	b.Length, b.LastOffsetDelta = int32(size-batchPrefixLen), max(b.LastOffsetDelta, b.NumRecords-1)
+	start := len(dst)
+	size := BatchHeaderLen + len(b.Records)
+	b.Magic = 2
+	b.PartitionLeaderEpoch = -1
+	b.Length = int32(size - batchPrefixLen)
+	b.LastOffsetDelta = max(b.LastOffsetDelta, b.NumRecords-1)
 	dst = b.AppendTo(slices.Grow(dst, size))
 	binary.BigEndian.PutUint32(dst[start+offCRC:], crc32.Checksum(dst[start+offAttributes:], castagnoli))
 	return dst

@@ -39,7 +39,9 @@ func checkRecords(b Batch, lim *Limits, to *rewrite) (checked recordsFound, reje
 	defer release()
 	window := windows.Get().(*[inflateWindow]byte)
 	defer windows.Put(window)
-	c.in.src, c.in.window, c.in.left = inflated, window, bound
+	c.in.src = inflated
+	c.in.window = window
+	c.in.left = bound
 	c.in.lockBelow = bound - unlockedInflate
 	return c.run()
 }
@@ -91,7 +93,8 @@ func (s *recordStream) fill(n int) bool {
 	s.forward(s.pos)
 	have := copy(s.window[:], s.buf[s.pos:])
 	s.base += int64(s.pos)
-	s.pos, s.forwarded = 0, 0
+	s.pos = 0
+	s.forwarded = 0
 	for have < n && s.err == nil {
 		var got int
 		got, s.err = s.read(s.window[have:])

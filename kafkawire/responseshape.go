@@ -66,12 +66,13 @@ var compiledResponses = compileShapes(responseShapes)
 // ReadResponse decodes the body of a broker's response into resp, whose version is set. It
 // returns ErrMalformed, or ErrUnknownAPI if brokers are never asked in that version.
 func ReadResponse(resp kmsg.Response, body []byte) error {
-	key, version := resp.Key(), resp.GetVersion()
+	key := resp.Key()
+	version := resp.GetVersion()
 	shape, ok := compiledResponses[key]
 	if !ok || !askedVersions(key).Accepts(version) {
 		return fmt.Errorf("read response of %s version %d: %w", kmsg.NameForKey(key), version, ErrUnknownAPI)
 	}
-	w := shapeWalk{reader: reader{buf: body}, version: version, flexible: resp.IsFlexible()}
+	w := shapeWalk{buf: body, version: version, flexible: resp.IsFlexible()}
 	w.fields(shape, true)
 	if w.err != nil {
 		return fmt.Errorf("read response of %s version %d: %w", kmsg.NameForKey(key), version, w.err)

@@ -77,9 +77,11 @@ func rewriteBatch(b Batch, lim *Limits) (Part, *Rejection) {
 
 // storedCodec returns the codec in which a batch is stored, and its level.
 func (lim *Limits) storedCodec(b Batch) (codec int8, level int) {
-	codec, level = b.Codec(), DefaultLevel
+	codec = b.Codec()
+	level = DefaultLevel
 	if lim.Compression.Set {
-		codec, level = lim.Compression.Codec, lim.Compression.Level
+		codec = lim.Compression.Codec
+		level = lim.Compression.Level
 	}
 	if lim.Refused.Has(codec) {
 		return lim.Refused.substitute(), DefaultLevel

@@ -43,21 +43,24 @@ func AppendSelected(dst []byte, b Batch, wanted []Offsets) []byte {
 	if len(wanted) == 1 && wanted[0] == b.Offsets() {
 		return append(dst, b...)
 	}
-	at, count := len(dst), uint32(0)
+	at := len(dst)
+	count := uint32(0)
 	dst = append(dst, b[:BatchHeaderLen]...)
 	err := eachRecord(b, func(offset int64, record []byte) bool {
 		for len(wanted) > 0 && wanted[0].End <= offset {
 			wanted = wanted[1:]
 		}
 		if len(wanted) > 0 && wanted[0].First <= offset {
-			dst, count = append(dst, record...), count+1
+			dst = append(dst, record...)
+			count++
 		}
 		return len(wanted) > 0 && len(dst)-at < len(b)
 	})
 	if err != nil || len(dst)-at >= len(b) {
 		return append(dst[:at], b...)
 	}
-	out, be := dst[at:], binary.BigEndian
+	out := dst[at:]
+	be := binary.BigEndian
 	be.PutUint32(out[offLength:], uint32(len(out)-batchPrefixLen))
 	be.PutUint16(out[offAttributes:], uint16(b.Attributes()&^attrCodecMask))
 	be.PutUint32(out[offCount:], count)
@@ -89,7 +92,8 @@ func eachRecord(b Batch, visit func(offset int64, record []byte) bool) error {
 		if !visit(b.BaseOffset()+r.offsetDelta, records[:len(records)-len(rest)]) {
 			return nil
 		}
-		records, previous = rest, r.offsetDelta
+		records = rest
+		previous = r.offsetDelta
 	}
 	if len(records) > 0 {
 		return errRecordLength

@@ -151,7 +151,8 @@ func (p *shapeParser) versions() (since, until int16) {
 	n := strings.IndexAny(p.text[p.pos:]+" ", " )]")
 	first, last, bounded := strings.Cut(p.text[p.pos:p.pos+n], "-")
 	p.pos += n
-	if since = shapeVersion(first); !bounded {
+	since = shapeVersion(first)
+	if !bounded {
 		return since, 1<<15 - 1
 	}
 	return since, shapeVersion(last)
@@ -170,7 +171,7 @@ func checkRequestShape(key, version int16, body []byte) error {
 	if !ok || !api.Accepts(version) {
 		return ErrUnsupportedVersion
 	}
-	w := shapeWalk{reader: reader{buf: body}, version: version, flexible: formOf(key).flexible(version)}
+	w := shapeWalk{buf: body, version: version, flexible: formOf(key).flexible(version)}
 	w.fields(compiledShapes[key], true)
 	return w.err
 }
@@ -237,7 +238,7 @@ func (w *shapeWalk) knownTags(all []field) {
 		value := w.span(int(w.uvarint()))
 		for i := range all {
 			if f := &all[i]; f.kind == '{' && uint64(f.tag) == uint64(tag) && w.err == nil {
-				inner := shapeWalk{reader: reader{buf: value}, version: w.version, flexible: true}
+				inner := shapeWalk{buf: value, version: w.version, flexible: true}
 				inner.fields(f.elem, false)
 				w.err = inner.err
 			}

@@ -12,10 +12,12 @@ const storedBlock = 32 << 10
 // appendStored appends records (at least one byte) in a codec's format without compressing them. Its output is part of the Raft
 // log format and must never change: see Keep.
 func appendStored(dst []byte, codec int8, records []byte) []byte {
-	le, left := binary.LittleEndian, len(records)
+	le := binary.LittleEndian
+	left := len(records)
 	dst = append(dst, storedStart[codec]...)
 	for block := range slices.Chunk(records, storedBlock) {
-		n, last := len(block), byte(0)
+		n := len(block)
+		last := byte(0)
 		left -= n
 		if left == 0 {
 			last = 1

@@ -28,7 +28,8 @@ func VisitRecords(b Batch, bound int64, visit func(Record) bool) error {
 		return visitWithOwnTimestamps(b, bound, visit)
 	}
 	return visitWithOwnTimestamps(b, bound, func(r Record) bool {
-		r.TimestampMs, r.LogAppendTime = b.MaxTimestamp(), true // as consumers read it
+		r.TimestampMs = b.MaxTimestamp()
+		r.LogAppendTime = true // as consumers read it
 		return visit(r)
 	})
 }

@@ -19,7 +19,8 @@ func xxh32(b []byte) uint32 {
 	total := uint32(len(b))
 	acc := xxPrime5
 	if len(b) >= 16 {
-		p1, p2 := xxPrime1, xxPrime2
+		p1 := xxPrime1
+		p2 := xxPrime2
 		lanes := [4]uint32{p1 + p2, p2, 0, -p1}
 		for ; len(b) >= 16; b = b[16:] {
 			for i := range lanes {

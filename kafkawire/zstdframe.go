@@ -51,9 +51,11 @@ func parseZstdFrame(b []byte) (zstdFrame, error) {
 		}
 		return zstdFrame{size: h.HeaderSize + int(h.SkippableSize)}, nil
 	}
-	f, claimed := zstdFrame{size: h.HeaderSize}, h.FrameContentSize
+	f := zstdFrame{size: h.HeaderSize}
+	claimed := h.FrameContentSize
 	if !h.SingleSegment {
-		f.windowAt, claimed = zstdWindowAt, h.WindowSize
+		f.windowAt = zstdWindowAt
+		claimed = h.WindowSize
 	}
 	if claimed > maxZstdWindow {
 		return zstdFrame{}, errZstdWindow

@@ -197,7 +197,7 @@ func (cc *callConn) call(ctx context.Context, method uint8, payload []byte) ([]b
 		defer cc.idle.remove(id)
 	}
 
-	o := &outgoing{message: message{id: id, kind: frameRequest, method: method, payload: payload}}
+	o := &outgoing{id: id, kind: frameRequest, method: method, payload: payload}
 	if err := enqueue(ctx, cc, cc.w.queue(o), o); err != nil {
 		return nil, err
 	}
@@ -250,7 +250,7 @@ func (cc *callConn) abandon(o *outgoing, cause error) error {
 	if o.withdraw() {
 		return fmt.Errorf("%w: %w", ErrNotSent, cause)
 	}
-	cancel := &outgoing{message: message{id: o.id, kind: frameCancel}}
+	cancel := &outgoing{id: o.id, kind: frameCancel}
 	select {
 	case cc.w.small <- cancel:
 	default: // best effort: it only ends the handler earlier

@@ -26,8 +26,8 @@ func TestWriterLetsSmallPassLarge(t *testing.T) {
 	ended := make(chan error, 1)
 	go func() { ended <- w.run() }()
 
-	w.large <- &outgoing{message: message{id: 1, kind: frameRequest, payload: make([]byte, 8<<20)}}
-	w.small <- &outgoing{message: message{id: 2, kind: frameRequest, payload: []byte("small")}}
+	w.large <- &outgoing{id: 1, kind: frameRequest, payload: make([]byte, 8<<20)}
+	w.small <- &outgoing{id: 2, kind: frameRequest, payload: []byte("small")}
 	before := 0
 	for {
 		id, kind := readFrame(t, far)
@@ -72,7 +72,7 @@ func readFrame(t *testing.T, r io.Reader) (id uint64, kind uint8) {
 func TestOutgoingWithdraw(t *testing.T) {
 	buf := make([]byte, frameHeader+maxChunk)
 	large := func() *outgoing {
-		return &outgoing{message: message{id: 5, kind: frameRequest, payload: make([]byte, maxChunk+1)}}
+		return &outgoing{id: 5, kind: frameRequest, payload: make([]byte, maxChunk+1)}
 	}
 	o := large()
 	if !o.withdraw() {
@@ -162,7 +162,7 @@ func FuzzFrameReader(f *testing.F) {
 // The responses of a copy are read like this.
 func BenchmarkPayloadsInParts(b *testing.B) {
 	var stream []byte
-	o, buf := &outgoing{message: message{id: 1, kind: frameResponse, payload: make([]byte, 3<<20)}}, make([]byte, frameHeader+maxChunk)
+	o, buf := &outgoing{id: 1, kind: frameResponse, payload: make([]byte, 3<<20)}, make([]byte, frameHeader+maxChunk)
 	for more := true; more; {
 		var part []byte
 		part, more = o.take(buf)

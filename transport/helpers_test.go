@@ -139,7 +139,7 @@ func stacks() string {
 // leaked returns the goroutines that run this package's code, except tests.
 func leaked() []string {
 	var found []string
-	for _, g := range strings.Split(stacks(), "\n\n") {
+	for g := range strings.SplitSeq(stacks(), "\n\n") {
 		if strings.Contains(g, "testing.tRunner") || strings.Contains(g, "testing.Main") {
 			continue
 		}

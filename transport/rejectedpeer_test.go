@@ -81,7 +81,7 @@ func forge(t *testing.T, c net.Conn) error {
 	if err != nil {
 		t.Fatal(err)
 	}
-	entry := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte("1"), Addr: []byte("127.0.0.1:1")},
+	entry := &raft.AppendEntriesRequest{ProtocolVersion: 3, ID: []byte("1"), Addr: []byte("127.0.0.1:1"),
 		Term: forgedTerm, LeaderCommitIndex: 1 << 40,
 		Entries: []*raft.Log{{Index: 1, Term: forgedTerm, Type: raft.LogCommand, Data: []byte("forged")}}}
 	_, err = c.Write(append(open, wire(t, entry)...))

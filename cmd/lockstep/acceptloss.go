@@ -103,7 +103,9 @@ func parseLoss(arg string) (namedLoss, error) {
 	if m[3] == "" {
 		return l, nil
 	}
-	if l.from, l.to = number(m[3]), number(m[4])+1; l.to <= l.from {
+	l.from = number(m[3])
+	l.to = number(m[4]) + 1
+	if l.to <= l.from {
 		return namedLoss{}, fmt.Errorf("%q: the last offset is below the first", arg)
 	}
 	return l, nil
@@ -161,7 +163,9 @@ func printLastReplicas(w io.Writer, addr string, all []announce.LastReplica) err
 	var open, obstacles []string
 	for _, r := range all {
 		l := namedLoss{r.Topic, r.TP.Partition, r.From, r.To}
-		acknowledged, served, accepted := "maybe", "at once", "yes"
+		acknowledged := "maybe"
+		served := "at once"
+		accepted := "yes"
 		if r.Unacknowledged || r.From == r.To {
 			acknowledged = "no"
 		}
@@ -175,9 +179,11 @@ func printLastReplicas(w io.Writer, addr string, all []announce.LastReplica) err
 			obstacles = append(obstacles, "the cluster has no other broker: "+advice.Readopt(r.Topic))
 		case r.Accepted:
 		case r.Obstacle != "":
-			accepted, obstacles = "no", append(obstacles, r.Obstacle)
+			accepted = "no"
+			obstacles = append(obstacles, r.Obstacle)
 		default:
-			accepted, open = "no", append(open, l.String())
+			accepted = "no"
+			open = append(open, l.String())
 		}
 		fmt.Fprintf(table, "%s/%d\t%s\t%s\t%s\t%s\n", l.topic, l.partition, l.offsets(), acknowledged, served, accepted)
 	}

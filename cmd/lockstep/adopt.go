@@ -174,7 +174,8 @@ func (a *adoptRun) adoptAll(ctx context.Context, names []string, o adopt.AdoptRe
 		for i, name := range names {
 			free <- struct{}{}
 			go func() {
-				one, req := adopted{Topic: name}, o
+				one := adopted{Topic: name}
+				req := o
 				req.Topic = name
 				var err error
 				if one.Result, err = a.client.Adopt(ctx, a.addrs[0], req); err != nil {

@@ -87,7 +87,8 @@ func (f *storeFlags) add(cmd *cobra.Command, usage string) {
 
 func (f *storeFlags) read(cmd *cobra.Command, do func(context.Context, *archive.Archive) error) error {
 	cfg, err := configs.Read(textFlag(cmd, "config"), f.sets, os.Environ())
-	if file, _ := configFile(cmd); err == nil && cfg.Backup.To == "" { // as in loadConfig
+	file, _ := configFile(cmd)
+	if err == nil && cfg.Backup.To == "" { // as in loadConfig
 		cfg, err = configs.Read(file, f.sets, os.Environ())
 	}
 	if err == nil {

@@ -11,7 +11,8 @@ import (
 // backupCommand without a subcommand runs backup prepare, for compatibility.
 func backupCommand() *cobra.Command {
 	cmd := prepareCommand()
-	cmd.Use, cmd.Short = "backup", "Turn the continuous backup on, check it, and read it"
+	cmd.Use = "backup"
+	cmd.Short = "Turn the continuous backup on, check it, and read it"
 	cmd.Long = `Turn the continuous backup on, check it, and read it. To restore topics from the backup into a
 cluster, use lockstep restore.`
 	prepare := cmd.RunE

@@ -82,7 +82,8 @@ func writeBundle(ctx context.Context, b *bundle, out string) error {
 		return fmt.Errorf("write the bundle: %w", err)
 	}
 	z := gzip.NewWriter(file)
-	b.tar, b.now = tar.NewWriter(z), time.Now()
+	b.tar = tar.NewWriter(z)
+	b.now = time.Now()
 	nodes, err := b.collect(ctx)
 	err = errors.Join(err, b.tar.Close(), z.Close(), file.Close())
 	if err == nil && nodes == 0 {

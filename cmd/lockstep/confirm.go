@@ -25,7 +25,8 @@ func declined(ctx context.Context, cmd *cobra.Command, yes bool, question string
 func confirmed(ctx context.Context, cmd *cobra.Command, question string) bool {
 	fmt.Fprint(cmd.ErrOrStderr(), question, " [y/N] ")
 
-	in, answer := bufio.NewReader(cmd.InOrStdin()), make(chan string, 1)
+	in := bufio.NewReader(cmd.InOrStdin())
+	answer := make(chan string, 1)
 	go func() { // ends with the program
 		line, _ := in.ReadString('\n')
 		answer <- strings.ToLower(strings.TrimSpace(line))

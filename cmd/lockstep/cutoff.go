@@ -83,7 +83,9 @@ func tryCutOff(ctx context.Context, effective configs.Effective) error {
 
 func runAttached(ctx context.Context, cmd *cobra.Command, args []string) error {
 	child := exec.CommandContext(ctx, args[0], args[1:]...)
-	child.Stdin, child.Stdout, child.Stderr = cmd.InOrStdin(), cmd.OutOrStdout(), cmd.ErrOrStderr()
+	child.Stdin = cmd.InOrStdin()
+	child.Stdout = cmd.OutOrStdout()
+	child.Stderr = cmd.ErrOrStderr()
 	if err := child.Run(); err != nil {
 		return fmt.Errorf("run %s: %w; check whether the broker still runs", args[0], err)
 	}

@@ -137,7 +137,7 @@ func (d *runningDemo) createTopic(ctx context.Context, cl *kgo.Client, name stri
 	}
 	ask := kmsg.NewPtrMetadataRequest()
 	asked := kmsg.NewMetadataRequestTopic()
-	asked.Topic = kmsg.StringPtr(name)
+	asked.Topic = new(name)
 	ask.Topics = append(ask.Topics, asked)
 	leaders := make(map[int32]int32)
 	d.eventually("every node is listed, and every partition has a leader", func() bool {

@@ -45,35 +45,44 @@ key of the cluster's CA. Keep it safe, and not on any of the cluster's machines.
   lockstep init --new kafka-1.example kafka-2.example --witness small.example`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			o.Names, o.Source = args, source
+			o.Names = args
+			o.Source = source
 			if o.Certificates, err = certs.get(); err != nil {
 				return err
 			}
 			if err := checkInit(o, source); err != nil {
 				return err
 			}
-			ctx, cancel := interruptible()
-			defer cancel()
-			if source.Offline, source.Engine = source.Offline || o.New, container.Docker; !source.Offline {
-				o.Source.Resolve = func(host string) ([]string, error) { return net.DefaultResolver.LookupHost(ctx, host) }
-				o.Source.InUse = setup.PortInUse
-			}
-			if source.File == "" && !source.Offline && source.Kind == "" {
-				if source.File = setup.FindBrokerFile(ctx, source.Address); source.File != "" {
-					fmt.Fprintf(cmd.OutOrStdout(), "The broker's file is %q.\n", source.File)
-				}
-			}
-			b, err := setup.ReadBroker(ctx, source)
-			if err != nil {
-				return failed(err)
-			}
-			return printSteps(cmd.OutOrStdout())(setup.Create(o, b))
+			return writeFolders(cmd, o, source)
 		},
 	}
 	initFlags(cmd, &o, &source)
 	certs.add(cmd)
 	cmd.AddCommand(initInstallCommand(), initAddCommand(), initRenewCommand(), initUpdateCommand(), initTryCommand(), initRemovableCommand())
 	return cmd
+}
+
+// writeFolders reads the broker, writes a folder for each machine, and prints the next steps.
+func writeFolders(cmd *cobra.Command, o setup.Options, source setup.Source) error {
+	ctx, cancel := interruptible()
+	defer cancel()
+	source.Offline = source.Offline || o.New
+	source.Engine = container.Docker
+	if !source.Offline {
+		o.Source.Resolve = func(host string) ([]string, error) { return net.DefaultResolver.LookupHost(ctx, host) }
+		o.Source.InUse = setup.PortInUse
+	}
+	if source.File == "" && !source.Offline && source.Kind == "" {
+		source.File = setup.FindBrokerFile(ctx, source.Address)
+		if source.File != "" {
+			fmt.Fprintf(cmd.OutOrStdout(), "The broker's file is %q.\n", source.File)
+		}
+	}
+	b, err := setup.ReadBroker(ctx, source)
+	if err != nil {
+		return failed(err)
+	}
+	return printSteps(cmd.OutOrStdout())(setup.Create(o, b))
 }
 
 func initFlags(cmd *cobra.Command, o *setup.Options, source *setup.Source) {

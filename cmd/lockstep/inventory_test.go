@@ -45,7 +45,7 @@ func printsRows(t *testing.T, addr, command string, rows ...string) string {
 func TestUnknownIsNeitherZeroNorNone(t *testing.T) {
 	zero := new(int64)
 	topic := inventory.TopicDetail{
-		Topic: inventory.Topic{Name: "t", PartitionCount: 2, RaftGroups: []uint32{0}, Leaders: []int32{2}, ReplicaCount: 1, Leaderless: 1},
+		Name: "t", PartitionCount: 2, RaftGroups: []uint32{0}, Leaders: []int32{2}, ReplicaCount: 1, Leaderless: 1,
 		Partitions: []inventory.Partition{{Replicas: []int32{2}}, {Partition: 1, Leader: new(int32(2)), Replicas: []int32{2}, Complete: []int32{2},
 			StartOffset: zero, EndOffset: zero, SizeBytes: zero, RecordsPerSecond: new(0.067)}}}
 	printsRows(t, serveResult(t, topic), "topics t", "t 2 ? ? 0 2 0/1 1 without a leader", "0 0 - 2 - ? ? ? ?", "1 0 2 2 2 0 0 0 B 0.1")
@@ -54,14 +54,14 @@ func TestUnknownIsNeitherZeroNorNone(t *testing.T) {
 		{Name: "new", MemberCount: new(1), OffsetCount: new(0)}, {Name: "done", MemberCount: new(0), OffsetCount: new(1), Lag: zero}}}
 	printsRows(t, serveResult(t, groups), "groups", "stale ? ?", "new 1 -", "done 0 0")
 
-	group := inventory.GroupDetail{Group: inventory.Group{OffsetCount: new(1)}, Members: []inventory.Member{{ID: "m"}},
+	group := inventory.GroupDetail{OffsetCount: new(1), Members: []inventory.Member{{ID: "m"}},
 		Partitions: []inventory.GroupPartition{{Topic: "a", Offset: zero}, {Topic: "b", StartOffset: zero, EndOffset: zero, Members: []int{0}}}}
 	printsRows(t, serveResult(t, group), "groups g", "a 0 0 ? ? ? -", "b 0 - 0 0 - m")
 }
 
 func TestNamesOfGroupsStayText(t *testing.T) {
 	const name = "a\x1b[2J\t\r\n\x7f\u009b\u202e\U000e0001é"
-	addr := serveResult(t, inventory.GroupDetail{Group: inventory.Group{Name: name},
+	addr := serveResult(t, inventory.GroupDetail{Name: name,
 		Members:    []inventory.Member{{ID: name, InstanceID: name, ClientID: name, Host: name}, {ID: strings.Repeat("x", 30_000)}},
 		Partitions: []inventory.GroupPartition{{Topic: name, Members: []int{0}}}})
 
@@ -85,7 +85,7 @@ func TestNamesOfGroupsStayText(t *testing.T) {
 
 func TestTopicsPrefersACurrentNode(t *testing.T) {
 	failing := serveResult(t, nil)
-	stale := serveResult(t, inventory.TopicList{Origin: inventory.Origin{Stale: true}, Topics: []inventory.Topic{{Name: "before"}}})
+	stale := serveResult(t, inventory.TopicList{Stale: true, Topics: []inventory.Topic{{Name: "before"}}})
 	current := serveResult(t, inventory.TopicList{Topics: []inventory.Topic{{Name: "now"}}})
 
 	printsRows(t, failing+","+stale+","+current, "topics", "now")

@@ -53,7 +53,8 @@ func (k *keepFlags) run(cmd *cobra.Command, f *adminFlags) error {
 		return err
 	}
 	o := k.LeaveOptions
-	o.Config, o.ConfigFile = effective.Config, effective.File
+	o.Config = effective.Config
+	o.ConfigFile = effective.File
 	if !o.NodesOnly {
 		if o.ConfigFile == "" {
 			return errors.New("the node has no configuration file, so systemd does not seem to run it: pass --nodes-only")
@@ -70,7 +71,8 @@ func (k *keepFlags) run(cmd *cobra.Command, f *adminFlags) error {
 	ctx, cancel := untilHangUp()
 	defer cancel()
 
-	o.Addr, o.Console = f.addrs[0], console(ctx, cmd, k.yes)
+	o.Addr = f.addrs[0]
+	o.Console = console(ctx, cmd, k.yes)
 	o.PrepareLogDirs = func(ctx context.Context, dirs []string, removeFillers bool) error {
 		return prepareLogDirs(ctx, cmd, dirs, removeFillers, outputTable)
 	}

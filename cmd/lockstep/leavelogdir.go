@@ -32,7 +32,7 @@ func leaveLogDirs(cmd *cobra.Command, dirs []string, output string) error {
 func prepareLogDirs(ctx context.Context, cmd *cobra.Command, dirs []string, removeFillers bool, output string) (err error) {
 	var results []leftDir
 	for _, dir := range dirs {
-		left := leftDir{Result: fillers.Result{Dir: dir}}
+		left := leftDir{Dir: dir}
 		if removeFillers {
 			bar := progress.Start(cmd.ErrOrStderr(), "leave")
 			left.Result, err = fillers.Remove(ctx, dir, func(done, total int) { bar.Set(int64(done), int64(total), "segments of "+dir) })

@@ -103,12 +103,14 @@ func reportEnd(cmd *cobra.Command, err error) int {
 	if err == nil {
 		return 0
 	}
-	text, code := fmt.Sprintln("lockstep:", err), exitFailed
+	text := fmt.Sprintln("lockstep:", err)
+	code := exitFailed
 	if next := cmp.Or(afterLeaving(cmd, err), unitAdvice(cmd, err), nextStep(err)); next != "" {
 		text += fmt.Sprintln("next:", next)
 	}
 	if _, ok := errors.AsType[*failure](err); !ok {
-		text, code = text+fmt.Sprintf("see %s --help\n", cmd.CommandPath()), exitUsage
+		text = text + fmt.Sprintf("see %s --help\n", cmd.CommandPath())
+		code = exitUsage
 	}
 	cmd.PrintErr(text)
 	return code

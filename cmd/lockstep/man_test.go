@@ -112,7 +112,7 @@ func TestEveryFlagIsExplained(t *testing.T) {
 		if c.Short == "" && !c.Hidden || strings.HasSuffix(c.Short, ".") {
 			t.Errorf("%s: short text %q", c.CommandPath(), c.Short)
 		}
-		for _, line := range strings.Split(c.NonInheritedFlags().FlagUsages(), "\n") {
+		for line := range strings.SplitSeq(c.NonInheritedFlags().FlagUsages(), "\n") {
 			if words := strings.Fields(line); len(words) == 1 {
 				t.Errorf("%s: %s is not explained", c.CommandPath(), words[0])
 			}

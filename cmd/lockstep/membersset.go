@@ -125,7 +125,7 @@ func listedPeers(cmd *cobra.Command, args []string) (peers []configs.Peer, clust
 		}
 		return cfg.Raft.Peers, cfg.Cluster.ID, err
 	}
-	for _, entry := range strings.Fields(strings.ReplaceAll(strings.Join(args, " "), ",", " ")) {
+	for entry := range strings.FieldsSeq(strings.ReplaceAll(strings.Join(args, " "), ",", " ")) {
 		p, err := configs.ParsePeer(entry)
 		if err != nil {
 			return nil, "", err

@@ -108,7 +108,8 @@ func openFirstNode(cmd *cobra.Command, args []string, anyMachine bool, install s
 		return why
 	}
 	o.Node = nil
-	o.Config, o.ConfigFile = effective.Config, effective.File
+	o.Config = effective.Config
+	o.ConfigFile = effective.File
 	return needRoot(o.ConfigFile)
 }
 
@@ -128,7 +129,8 @@ func openFolder(cmd *cobra.Command, anyMachine bool, install setup.InstallOption
 	if o.Node, err = setup.OpenFirstNode(install); err != nil {
 		return errors.Join(needRoot(installedConfig), err)
 	}
-	o.Config, o.ConfigFile = o.Node.Config(), o.Node.ConfigFile()
+	o.Config = o.Node.Config()
+	o.ConfigFile = o.Node.ConfigFile()
 	return needRoot(o.ConfigFile)
 }
 

@@ -138,7 +138,7 @@ func (c *initCluster) onFirst(args ...string) string {
 
 func (c *initCluster) initTransactions() error {
 	req := kmsg.NewPtrInitProducerIDRequest()
-	req.TransactionalID, req.TransactionTimeoutMillis = kmsg.StringPtr("probe"), 10_000
+	req.TransactionalID, req.TransactionTimeoutMillis = new("probe"), 10_000
 	resp, err := req.RequestWith(c.ctx, c.client(c.kafka(1), kgo.RequestRetries(0)))
 	if err != nil {
 		return err
@@ -151,7 +151,7 @@ func (c *initCluster) initTransactions() error {
 func (c *initCluster) createAsRegistry(name string) {
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: name, NumPartitions: 1, ReplicationFactor: 1, Configs: []kmsg.CreateTopicsRequestTopicConfig{
-		{Name: "compression.type", Value: kmsg.StringPtr("none")}, {Name: "retention.local.target.ms", Value: kmsg.StringPtr("-1")}}}}
+		{Name: "compression.type", Value: new("none")}, {Name: "retention.local.target.ms", Value: new("-1")}}}}
 	if err := kerr.ErrorForCode(c.request(1, req).(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode); !errors.Is(err, kerr.TopicAlreadyExists) {
 		c.t.Errorf("a schema registry that starts gets %v", err)
 	}

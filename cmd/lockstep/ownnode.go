@@ -46,7 +46,8 @@ func useOwnNode(cmd *cobra.Command) (ownAccess, error) {
 		if err != nil && !errors.Is(err, fs.ErrPermission) { // the flags may name a copy of the CA
 			return ownAccess{}, fmt.Errorf("admin.tls of this machine's node: %w", err)
 		}
-		own.tls, host = trust, cmp.Or(name, host)
+		own.tls = trust
+		host = cmp.Or(name, host)
 	}
 	if flag.Changed {
 		return own, nil

@@ -28,7 +28,8 @@ func (r *recentLog) Write(p []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.now)+len(line) > half {
-		r.old, r.now = r.now, r.old[:0]
+		r.old, r.now = r.now, r.old
+		r.now = r.now[:0]
 	}
 	r.now = append(r.now, line...)
 	return len(p), nil

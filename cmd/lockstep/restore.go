@@ -87,7 +87,8 @@ if the node restarts.`,
 }
 
 func (f *restoreFlags) addRestoreFlags(cmd *cobra.Command) {
-	set, o := cmd.Flags(), &f.request
+	set := cmd.Flags()
+	o := &f.request
 	set.StringArrayVar(&f.topics, "topic", nil, "a topic to restore, which may be deleted or in use; may be repeated")
 	set.BoolVar(&f.all, "all", false, "restore all topics and access rules; the cluster must have no topics except those restored "+
 		"from the same point")

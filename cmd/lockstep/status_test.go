@@ -36,7 +36,7 @@ func sampleStatus() status.Cluster {
 		},
 		Groups: []status.Group{
 			{Group: 0, Leader: 1, Term: 7, Members: []status.Replica{
-				{Node: 1, Role: "leader", Commit: 100, Applied: 99, Broker: 98, Lag: 1}, {Node: 2, Role: "follower", Commit: 90, Applied: 90, Broker: 90, Lag: 9, LagReport: announce.LagReport{LagBytes: 5 << 20, LagSeconds: 12.34}}}},
+				{Node: 1, Role: "leader", Commit: 100, Applied: 99, Broker: 98, Lag: 1}, {Node: 2, Role: "follower", Commit: 90, Applied: 90, Broker: 90, Lag: 9, LagBytes: 5 << 20, LagSeconds: 12.34}}},
 			{Group: 1, Term: 3},
 		}}
 }

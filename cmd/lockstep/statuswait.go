@@ -74,7 +74,8 @@ func (f *statusFlags) awaitHealthy(ctx context.Context, client *admin.Client, w,
 	var creation creationTimer
 	var creating bool
 	seen, left := awaitStatus(ctx, client, f.addrs, f.wait, func(s *seenStatus) string {
-		percent, what := int64(0), "no node responds"
+		percent := int64(0)
+		what := "no node responds"
 		if admin.NeedsLogin(s.err) {
 			return "the node asks for a login"
 		}

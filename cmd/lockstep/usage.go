@@ -100,9 +100,9 @@ func explainArguments(check cobra.PositionalArgs) cobra.PositionalArgs {
 			return unknownCommand(cmd, args[0])
 		}
 
-		for taken := len(args) - 1; taken >= 0; taken-- {
+		for taken, arg := range slices.Backward(args) {
 			if check(cmd, args[:taken]) == nil {
-				return fmt.Errorf("unexpected argument %q; %s", args[taken], forExample(cmd))
+				return fmt.Errorf("unexpected argument %q; %s", arg, forExample(cmd))
 			}
 		}
 		return err

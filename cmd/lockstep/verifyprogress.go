@@ -23,7 +23,8 @@ func exchangeProgress(st *status.Cluster) (percent float64, what string) {
 		}
 		if p := n.Recovery.Scrub.Awaited; p != nil && (slowest == nil || p.Seconds > slowest.Seconds) {
 			slowest = p
-			percent, what = p.Percent, fmt.Sprintf("node %d scrubs its replicas: %s", n.ID, p)
+			percent = p.Percent
+			what = fmt.Sprintf("node %d scrubs its replicas: %s", n.ID, p)
 		}
 	}
 	return percent, what

@@ -46,7 +46,7 @@ func (g *Group) removeMembers() {
 	}
 	if old := g.Members; old != nil {
 		epoch := skipEpochs(old.GroupEpoch)
-		g.Members = &ModernMembers{GroupMetadata: GroupMetadata{GroupEpoch: epoch, AssignmentEpoch: epoch}, Topology: old.Topology, members: make(map[string]encodedMember)}
+		g.Members = &ModernMembers{GroupEpoch: epoch, AssignmentEpoch: epoch, Topology: old.Topology, members: make(map[string]encodedMember)}
 	}
 }
 

@@ -109,7 +109,7 @@ func (s *State) shareGroup(env Env, name string) (*Group, Result) {
 		return nil, rejected(kerr.InvalidGroupID.Code, "the name of a share group has 1 to %d bytes", MaxGroupID)
 	case !s.Has(name):
 		s.putGroup(name, &Group{Offsets: make(map[partlog.TP]CommittedOffset), Shared: make(SharedTopics),
-			Members: &ModernMembers{GroupMetadata: GroupMetadata{GroupEpoch: 1, AssignmentEpoch: 1}, members: make(map[string]encodedMember)}})
+			Members: &ModernMembers{GroupEpoch: 1, AssignmentEpoch: 1, members: make(map[string]encodedMember)}})
 	case s.Shared(name) == nil:
 		return nil, otherType()
 	}

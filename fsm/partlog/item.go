@@ -88,7 +88,7 @@ type Item struct {
 // Of parses a broker's batch as an item, without validation: see Read.
 func Of(b kafkawire.Batch) Item {
 	it := Item{Length: len(b), Batch: b,
-		Header: Header{Base: b.BaseOffset(), Count: b.LastOffsetDelta() + 1, CRC: b.CRC(), Sequence: b.BaseSequence(), Epoch: b.ProducerEpoch()}}
+		Base: b.BaseOffset(), Count: b.LastOffsetDelta() + 1, CRC: b.CRC(), Sequence: b.BaseSequence(), Epoch: b.ProducerEpoch()}
 	if OfTransaction(b) {
 		return ofTransaction(it)
 	}

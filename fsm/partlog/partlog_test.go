@@ -23,14 +23,14 @@ func TestEveryKindHasTraits(t *testing.T) {
 
 // The hash is in snapshots and in the Raft log.
 func TestHashIsPinned(t *testing.T) {
-	first, second := Item{Header: Header{Count: 1, CRC: 1}, Length: 100}, Item{Header: Header{Base: 1, Count: 1, CRC: 2}, Length: 101}
+	first, second := Item{Count: 1, CRC: 1, Length: 100}, Item{Base: 1, Count: 1, CRC: 2, Length: 101}
 	if got := (Position{}).Advance(first).Advance(second).Hash; got != 0xacaed806d490da41 {
 		t.Errorf("%#x", got)
 	}
 }
 
 func TestSequencesWrap(t *testing.T) {
-	it := Item{Header: Header{Base: 10, Count: 3, Sequence: math.MaxInt32 - 1, Epoch: 2}}
+	it := Item{Base: 10, Count: 3, Sequence: math.MaxInt32 - 1, Epoch: 2}
 	end := it.After()
 	if end != at(13, 2, 1) {
 		t.Errorf("it ends at %+v", end)

@@ -124,7 +124,7 @@ func (p Position) Gap(to Position) ([]Run, error) {
 func (p Position) Place(topic uint64, b kafkawire.Batch) Item {
 	crc := kafkawire.CRCWithProducer(b, ProducerID(topic), p.Next.Epoch, p.Next.Sequence)
 	return Item{Kind: Records, Length: len(b), Batch: b,
-		Header: Header{Base: p.Offset, Count: b.Count(), CRC: crc, Sequence: p.Next.Sequence, Epoch: p.Next.Epoch}}
+		Base: p.Offset, Count: b.Count(), CRC: crc, Sequence: p.Next.Sequence, Epoch: p.Next.Epoch}
 }
 
 // NewRecords returns an item of these records that begins here.

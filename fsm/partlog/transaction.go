@@ -81,7 +81,7 @@ func (o Outcome) String() string { return [...]string{"undecided", "commit", "ab
 func (p Position) PlaceIn(w Writer, before int32, b kafkawire.Batch) Item {
 	crc := kafkawire.CRCWithProducer(b, w.Producer, w.epoch(), before)
 	return Item{Kind: Transactional, Length: len(b), Batch: b,
-		Header: Header{Base: p.Offset, Count: b.Count(), CRC: crc, Sequence: before, Epoch: w.epoch(), Producer: w.Producer}}
+		Base: p.Offset, Count: b.Count(), CRC: crc, Sequence: before, Epoch: w.epoch(), Producer: w.Producer}
 }
 
 // NewMarker returns the marker that ends a transaction here, in canonical form. A broker's own bytes also depend on its clock,
@@ -89,7 +89,7 @@ func (p Position) PlaceIn(w Writer, before int32, b kafkawire.Batch) Item {
 func (p Position) NewMarker(w Writer, o Outcome) Item {
 	b := kafkawire.Batch(kafkawire.AppendMarker(nil, w.Producer, w.epoch(), o == Commit))
 	return Item{Kind: Marker, Length: len(b), Batch: b,
-		Header: Header{Base: p.Offset, Count: 1, CRC: b.CRC(), Epoch: w.epoch(), Producer: w.Producer, Outcome: o}}
+		Base: p.Offset, Count: 1, CRC: b.CRC(), Epoch: w.epoch(), Producer: w.Producer, Outcome: o}
 }
 
 // ofTransaction is Of for a transaction's batch. The item of a marker keeps the broker's bytes in

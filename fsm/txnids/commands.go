@@ -137,7 +137,7 @@ func (a *InitProducer) applyTo(env Env, ts *Transactions) Result {
 			r.Full = true
 			return r
 		}
-		t = &TransactionalID{Name: a.ID, ProducerEpoch: ProducerEpoch{Epoch: lastEpoch}}
+		t = &TransactionalID{Name: a.ID, Epoch: lastEpoch}
 		ts.add(t)
 	case named != NoProducer && named != t.ProducerEpoch && !repeat:
 		return refusal(kerr.ProducerFenced)

@@ -252,7 +252,7 @@ func (ts *Transactions) makeRoom(id string, limit int32) (forgotten int, ok bool
 
 // beginTransaction opens a transaction with the next number and turn (see partlog.Writer).
 func (ts *Transactions) beginTransaction(env Env, t *TransactionalID, nowMs int64) {
-	next := partlog.Transaction{Number: ts.NextNumber(env.Recovery), Writer: partlog.Writer{Producer: t.Current.Producer, Turn: t.Current.Turn + 1}}
+	next := partlog.Transaction{Number: ts.NextNumber(env.Recovery), Producer: t.Current.Producer, Turn: t.Current.Turn + 1}
 	// After a recovery brokers may have seen later turns than the catalog.
 	if t.Current.Number == 0 || next.Turn == partlog.Turns || t.Current.Number>>counterBits != next.Number>>counterBits {
 		next.Writer = ts.NextWriter(env.Seed, env.Recovery)

@@ -231,7 +231,8 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 	}
 	for _, n := range st.Nodes {
 		if n.ID == s.cfg.Self && n.Witness {
-			cs[1].name, cs[1].err = "votes", votesEverywhere(s.cluster.Members(), n.ID, len(st.Groups))
+			cs[1].name = "votes"
+			cs[1].err = votesEverywhere(s.cluster.Members(), n.ID, len(st.Groups))
 		} else if n.ID == s.cfg.Self && n.Broker.State != "up" {
 			cs[1].err = fmt.Errorf("broker is %s: %s", n.Broker.State, n.Broker.Error)
 		} else if n.ID == s.cfg.Self && st.RefusesClients(&n) {

@@ -182,7 +182,8 @@ func (c *Client) do(ctx context.Context, method, addr, path string, q url.Values
 // send is do for a request with content.
 func (c *Client) send(ctx context.Context, method, addr, path string, q url.Values, content io.Reader) (*http.Response, error) {
 	u := c.URL(addr)
-	u.Path, u.RawQuery = path, q.Encode()
+	u.Path = path
+	u.RawQuery = q.Encode()
 	req, err := http.NewRequestWithContext(ctx, method, u.String(), content)
 	if err != nil {
 		return nil, err

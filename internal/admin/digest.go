@@ -81,7 +81,8 @@ type LogDigest struct {
 
 // partitions lists the partitions of this node's state machines.
 func (s *Server) partitions(w http.ResponseWriter, _ *http.Request) {
-	out, keeps := []PartitionInfo{}, s.cfg.Replicas.KeepsDeletedRecords()
+	out := []PartitionInfo{}
+	keeps := s.cfg.Replicas.KeepsDeletedRecords()
 	key, unknown := s.hashKey()
 	var hashes []uint64
 	for _, g := range s.node.Groups() {
@@ -99,9 +100,13 @@ func (s *Server) partitions(w http.ResponseWriter, _ *http.Request) {
 		p := &out[i]
 		gaps := s.cfg.Replicas.Gaps(fsm.TP{Topic: p.TopicID, Partition: p.Partition})
 		p.Compacted = gaps.Some
-		p.OnlyLost, p.NoLongerCompacted, p.Lost = gaps.Some && !gaps.Anywhere, gaps.Anywhere && !gaps.Growing, gaps.Lost
-		if p.HashKey = UnknownKey; unknown == nil {
-			p.HashKey, p.Hash = id, key.of(fsm.TP{Topic: p.TopicID, Partition: p.Partition}).chain(hashes[i])
+		p.OnlyLost = gaps.Some && !gaps.Anywhere
+		p.NoLongerCompacted = gaps.Anywhere && !gaps.Growing
+		p.Lost = gaps.Lost
+		p.HashKey = UnknownKey
+		if unknown == nil {
+			p.HashKey = id
+			p.Hash = key.of(fsm.TP{Topic: p.TopicID, Partition: p.Partition}).chain(hashes[i])
 		}
 	}
 	slices.SortFunc(out, func(a, b PartitionInfo) int {
@@ -127,7 +132,8 @@ func (s *Server) digest(w http.ResponseWriter, r *http.Request) {
 		writeError(w, http.StatusBadRequest, fmt.Errorf("?to= must be an offset: %w", err))
 		return
 	}
-	ctx, log := r.Context(), s.digestedLog(topic, int32(partition))
+	ctx := r.Context()
+	log := s.digestedLog(topic, int32(partition))
 	key, err := s.hashKey()
 	onlyEnds := r.URL.Query().Get("ends") == "true"
 	if err != nil && !onlyEnds {
@@ -170,7 +176,8 @@ func (s *Server) digestedLog(topic string, partition int32) *digestedLog {
 		if t == nil {
 			return
 		}
-		if l.tp.Topic = t.ID; t.Adopted != nil && int(partition) < len(t.Adopted.Partitions) && partition >= 0 {
+		l.tp.Topic = t.ID
+		if t.Adopted != nil && int(partition) < len(t.Adopted.Partitions) && partition >= 0 {
 			l.adoptedEnd = t.Adopted.Partitions[partition].End
 		}
 	})
@@ -182,7 +189,8 @@ func (l *digestedLog) ends(ctx context.Context, transactions func(fsm.TP) (bool,
 	if d.Start, d.End, err = l.broker.LogEnd(ctx, l.topic, l.tp.Partition); err != nil {
 		return d, err
 	}
-	if d.Transactions, d.FlatEnd = transactions(l.tp); d.Transactions {
+	d.Transactions, d.FlatEnd = transactions(l.tp)
+	if d.Transactions {
 		d.Stable, err = l.broker.StableOffset(ctx, l.topic, l.tp.Partition)
 	}
 	return d, err

@@ -12,7 +12,8 @@ import (
 // the only copy of deleted files, the text reports the failure and the status code does not. Moved files count too, because NFS
 // renames an open file that is deleted.
 func (s *Server) livez(w http.ResponseWriter, r *http.Request) {
-	files, disk := s.node.FilesProblem(), s.node.Err()
+	files := s.node.FilesProblem()
+	disk := s.node.Err()
 	if disk == nil && (files.Kind == finding.DataDirDeleted || files.Kind == finding.DataDirMoved) {
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 		reason := s.reasonFor(r, files.Text)

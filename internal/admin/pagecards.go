@@ -64,7 +64,8 @@ func replicaCell(group status.Group, node int32) g.Node {
 	}
 
 	m := &group.Members[i]
-	onBroker, behind := count(m.Broker), ""
+	onBroker := count(m.Broker)
+	behind := ""
 	if m.Witness {
 		onBroker = unknown
 	}

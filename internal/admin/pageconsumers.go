@@ -9,9 +9,9 @@ import (
 )
 
 var consumerListing = listing[inventory.Group]{
-	card: card{id: "consumers", title: "Consumer groups", empty: "This node knows of none.",
-		about: "Includes share and streams groups. Lag is in offsets, summed over the partitions in which the group has an offset."},
-	name: func(c inventory.Group) string { return c.Name },
+	id: "consumers", title: "Consumer groups", empty: "This node knows of none.",
+	about: "Includes share and streams groups. Lag is in offsets, summed over the partitions in which the group has an offset.",
+	name:  func(c inventory.Group) string { return c.Name },
 	columns: []column[inventory.Group]{
 		{"Group", "", func(c inventory.Group) g.Node { return link(pageURL("group", c.Name), shownName(c.Name)) }},
 		{"State", "", consumerStateCell},
@@ -27,7 +27,7 @@ var consumerListing = listing[inventory.Group]{
 }
 
 var memberListing = listing[inventory.Member]{
-	card: card{id: "members", title: "Members"},
+	id: "members", title: "Members",
 	columns: []column[inventory.Member]{
 		{"Member", "", func(m inventory.Member) g.Node {
 			return g.Group{span("mono small", shownName(m.ID)), g.If(m.InstanceID != "", span("sub", "instance "+shownName(m.InstanceID)))}
@@ -42,7 +42,7 @@ func offsetListing(members []inventory.Member) listing[inventory.GroupPartition]
 	type row = inventory.GroupPartition
 
 	return listing[row]{
-		card: card{id: "offsets", title: "Offsets", empty: "None is known."},
+		id: "offsets", title: "Offsets", empty: "None is known.",
 		columns: []column[row]{
 			{"Partition", "", func(p row) g.Node {
 				return link(pageURL("topic", p.Topic), partitionName(shownName(p.Topic), p.Partition))

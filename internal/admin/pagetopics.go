@@ -11,9 +11,9 @@ import (
 )
 
 var topicListing = listing[inventory.Topic]{
-	card: card{id: "topics", title: "Topics", empty: "This node knows of none.",
-		about: "Size is for one replica. Complete replicas are counted for the partition that is missing the most replicas."},
-	name: func(t inventory.Topic) string { return t.Name },
+	id: "topics", title: "Topics", empty: "This node knows of none.",
+	about: "Size is for one replica. Complete replicas are counted for the partition that is missing the most replicas.",
+	name:  func(t inventory.Topic) string { return t.Name },
 	columns: []column[inventory.Topic]{
 		{"Topic", "", func(t inventory.Topic) g.Node { return link(pageURL("topic", t.Name), shownName(t.Name)) }},
 		{"Partitions", "num", func(t inventory.Topic) g.Node { return g.Text(count(t.PartitionCount)) }},
@@ -32,7 +32,7 @@ var topicListing = listing[inventory.Topic]{
 }
 
 var partitionListing = listing[inventory.Partition]{
-	card: card{id: "partitions", title: "Partitions"},
+	id: "partitions", title: "Partitions",
 	columns: []column[inventory.Partition]{
 		{"Partition", "", func(p inventory.Partition) g.Node { return g.Textf("%d", p.Partition) }},
 		{"Start offset", "num", func(p inventory.Partition) g.Node { return known(p.StartOffset, count) }},

@@ -115,8 +115,8 @@ func jsonFields(path string, typ reflect.Type) (all []string) {
 		return []string{strings.TrimRight(path, "[]")}
 	}
 
-	for i := range typ.NumField() {
-		field := typ.Field(i)
+	for field := range typ.Fields() {
+		field := field
 		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 		switch {
 		case field.Anonymous && name == "":

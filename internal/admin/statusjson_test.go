@@ -89,8 +89,8 @@ func (w *statusJSONWriter) fields(typ reflect.Type) (all []jsonField) {
 		return w.fields(typ.Elem())
 	}
 
-	for i := range typ.NumField() {
-		field := typ.Field(i)
+	for field := range typ.Fields() {
+		field := field
 		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 		switch {
 		case slices.Contains(omittedFields, typ.Name()+"."+field.Name):

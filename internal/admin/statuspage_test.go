@@ -46,7 +46,7 @@ func offlineStatus() status.Cluster {
 		},
 		Groups: []status.Group{
 			{Group: 0, Leader: 2, Term: 8, Members: []status.Replica{
-				{Node: 1, Role: "follower", Commit: 1234567, Applied: 1234560, Broker: 1234000, Lag: 560, LagReport: announce.LagReport{LagBytes: 7 << 20, LagSeconds: 12.3},
+				{Node: 1, Role: "follower", Commit: 1234567, Applied: 1234560, Broker: 1234000, Lag: 560, LagBytes: 7 << 20, LagSeconds: 12.3,
 					Offline: []apply.PartitionStatus{{Topic: "pay", Partition: 2, State: replicastate.Quarantined, Reason: "checksum differs", Since: pageNow.Add(-time.Hour)}}},
 				{Node: 2, Role: "leader", Commit: 1234567}}},
 			{Group: 1},
@@ -206,7 +206,7 @@ func TestStatusPageEscapes(t *testing.T) {
 	r := &st.Nodes[0].Rebuilds[0]
 	r.Topic, r.Reason, r.Stage = evil, evil, evil
 	st.LeaderChanges[0].Why = evil
-	st.ShareGroups = status.ShareGroups{Total: 1, Groups: []status.ShareGroup{{ShareGroupReport: announce.ShareGroupReport{Name: evil}}}}
+	st.ShareGroups = status.ShareGroups{Total: 1, Groups: []status.ShareGroup{{Name: evil}}}
 	body := rendered(t, st)
 	if n := strings.Count(body, "<script"); n != 2 || strings.Contains(body, "<img") {
 		t.Errorf("%d scripts in two views, or an image", n)

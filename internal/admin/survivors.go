@@ -41,15 +41,18 @@ func survivors(b kafkawire.Batch, d BatchDigest, h *hasher, emit func(BatchDiges
 		return emit(d)
 	}
 	var line []byte
-	n, failed := 0, error(nil)
+	n := 0
+	failed := error(nil)
 	err := kafkawire.VisitRecords(b, survivorBytes, func(r kafkawire.Record) bool {
 		if n == survivorsPerLine {
 			part := d
-			part.More, part.Records = true, base64.StdEncoding.EncodeToString(line)
+			part.More = true
+			part.Records = base64.StdEncoding.EncodeToString(line)
 			if failed = emit(part); failed != nil {
 				return false
 			}
-			line, n = line[:0], 0
+			line = line[:0]
+			n = 0
 		}
 		line = binary.AppendUvarint(line, uint64(r.OffsetDelta))
 		line = binary.BigEndian.AppendUint64(line, h.record(d.Base+int64(r.OffsetDelta), r.TimestampMs, r.Payload))

@@ -145,7 +145,8 @@ func relation(copies []ForeignCopy) string {
 		switch f := &copies[i]; {
 		case f.topic.Empty():
 		case first == nil:
-			first, state = f, CopySingle
+			first = f
+			state = CopySingle
 		case !slices.Equal(first.topic.Partitions, f.topic.Partitions):
 			return CopyConflict
 		default:

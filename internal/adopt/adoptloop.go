@@ -20,13 +20,16 @@ const (
 // AutoAdopt adopts those whose copies do not conflict.
 func (a *Adopter) adoptLoop(ctx context.Context) {
 	every := cmp.Or(a.cfg.AdoptEvery, adoptEvery)
-	warned, done, last := false, false, time.Now()
+	warned := false
+	done := false
+	last := time.Now()
 	auto := &autoAdopt{adopter: a, retryAt: make(map[string]time.Time)}
 	lister := &topicLister{adopter: a}
 	for pause := time.Duration(0); watch.Pause(ctx, pause); {
 		_, awaited := topicListing(a.node)
 		round := time.Since(last) >= every
-		if pause = every; awaited {
+		pause = every
+		if awaited {
 			pause = min(every, firstListingEvery)
 			a.takeOver(ctx) // resumes a takeover that was unfinished when other nodes joined
 		}
@@ -35,7 +38,8 @@ func (a *Adopter) adoptLoop(ctx context.Context) {
 			done = done || a.cfg.Broker().Up && a.reportForeign(ctx, &warned)
 		}
 		if a.node.Catalog().Leading.Get() == nil {
-			auto.lastSeen, lister.at = nil, time.Time{} // stale by the time this node leads again
+			auto.lastSeen = nil
+			lister.at = time.Time{} // stale by the time this node leads again
 			continue
 		}
 		a.endAbandonedPauses(ctx)

@@ -106,7 +106,8 @@ func (a *Adopter) Adopt(ctx context.Context, o AdoptRequest) (*AdoptResult, erro
 	if err := p.refuseOpen(); err != nil {
 		return nil, err
 	}
-	p.result.TopicID, p.result.Dropped = topic, dropped
+	p.result.TopicID = topic
+	p.result.Dropped = dropped
 	p.result.Partial = partial
 	return a.enter(ctx, p, config)
 }
@@ -122,7 +123,8 @@ func (a *Adopter) enter(ctx context.Context, p *adoptPlan, config map[string]str
 		command.EpochOffset = p.scan.EpochOffset
 		command.Factor = p.scan.Factor
 	}
-	command.KnownAs, command.LastProducer = &p.scan.KnownAs, p.scan.LastProducer
+	command.KnownAs = &p.scan.KnownAs
+	command.LastProducer = p.scan.LastProducer
 	a.addGroupConfigs(&command, p.scan.GroupConfigs)
 	if err := a.submitAdoption(ctx, command); err != nil {
 		return nil, err
@@ -150,7 +152,8 @@ func (a *Adopter) enter(ctx context.Context, p *adoptPlan, config map[string]str
 // worthAdopting returns the copies with records, by node. If there is none, it returns the empty ones:
 // partitions and settings are data, too.
 func worthAdopting(byNode map[int32][]foreigntopics.ForeignTopic) map[int32]foreigntopics.ForeignTopic {
-	written, empty := make(map[int32]foreigntopics.ForeignTopic), make(map[int32]foreigntopics.ForeignTopic)
+	written := make(map[int32]foreigntopics.ForeignTopic)
+	empty := make(map[int32]foreigntopics.ForeignTopic)
 	for id, ts := range byNode {
 		if len(ts) > 0 && ts[0].Empty() {
 			empty[id] = ts[0]
@@ -253,7 +256,9 @@ func (a *Adopter) compareCopies(ctx context.Context, p *adoptPlan, topic uint64,
 	}
 	p.same = make(map[int32]*foreigntopics.Content)
 	for _, id := range nodes {
-		switch content, err := contents[id], errs[id]; {
+		content := contents[id]
+		err := errs[id]
+		switch {
 		case err != nil:
 			return fmt.Errorf("read topic %s on the broker of node %d: %w", p.request.Topic, id, err)
 		case content.Problem == "" && foreigntopics.SameLog(content.Partitions, p.scan.Partitions):
@@ -266,7 +271,8 @@ func (a *Adopter) compareCopies(ctx context.Context, p *adoptPlan, topic uint64,
 // decide determines what happens to each node's copy. A majority must be able to hold the topic, to store new writes.
 func (p *adoptPlan) decide(nodes []int32) error {
 	r := &p.result
-	r.Topic, r.Partitions = p.request.Topic, len(p.scan.Partitions)
+	r.Topic = p.request.Topic
+	r.Partitions = len(p.scan.Partitions)
 	for _, part := range p.scan.Partitions {
 		r.Offsets += part.End - part.Start
 	}
@@ -274,7 +280,8 @@ func (p *adoptPlan) decide(nodes []int32) error {
 	for _, o := range p.scan.Offsets {
 		groups[string(o.Group)] = true
 	}
-	r.Groups, r.ShareDoubts = len(groups), p.scan.ShareDoubts
+	r.Groups = len(groups)
+	r.ShareDoubts = p.scan.ShareDoubts
 	var differ []string
 	for _, id := range nodes {
 		t, has := p.copies[id]

@@ -14,7 +14,7 @@ import (
 func TestTopicContinuesThatOfAnEarlierCluster(t *testing.T) {
 	brokerID, knownID := [16]byte{1}, [16]byte{2}
 	own := map[string]string{"max.message.bytes": "5000"}
-	state := standalone.State{Cluster: standalone.Cluster{Term: 30_000, NextProducer: fsm.ClientProducerBase + 5}, Topics: map[string]standalone.Topic{
+	state := standalone.State{Term: 30_000, NextProducer: fsm.ClientProducerBase + 5, Topics: map[string]standalone.Topic{
 		"orders": {UUID: hex.EncodeToString(brokerID[:]), KafkaID: hex.EncodeToString(knownID[:]), Declared: own, Epoch: 7}}}
 	overrides := map[string]string{"retention.ms": "-1"}
 
@@ -50,7 +50,7 @@ func TestAnEarlierClustersProducerIDsWinOverTheClock(t *testing.T) {
 	ahead := fsm.ProducerIDAt(time.Now().AddDate(1, 0, 0).UnixMicro())
 
 	noted, logged, ofBroker := &foreigntopics.Content{}, &foreigntopics.Content{LastProducer: ahead}, &foreigntopics.Content{LastProducer: 7}
-	continueEarlier(standalone.State{Cluster: standalone.Cluster{NextProducer: ahead}}, nil, "orders", noted)
+	continueEarlier(standalone.State{NextProducer: ahead}, nil, "orders", noted)
 	continueEarlier(standalone.State{}, nil, "orders", logged)
 	continueEarlier(standalone.State{}, nil, "orders", ofBroker)
 	if min(noted.LastProducer, logged.LastProducer) < ahead+lost || ofBroker.LastProducer != 7 {

@@ -173,7 +173,8 @@ func (b *BrokerTopics) applyDecisions(ctx context.Context, name string, decided 
 	if err != nil || len(committed) == 0 {
 		return err
 	}
-	if c.OnlyCommitted = len(undecided) == 0; c.OnlyCommitted {
+	c.OnlyCommitted = len(undecided) == 0
+	if c.OnlyCommitted {
 		c.Open = fmt.Sprintf("a transaction that the earlier cluster has committed lacks its marker in partition %d", committed[0].Partition)
 	} else {
 		p := undecided[0]

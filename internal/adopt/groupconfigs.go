@@ -10,7 +10,8 @@ import (
 // addGroupConfigs adds the configs of the groups that read the topic. The cluster's first topic imports all group configs; later
 // ones do not, which would resurrect deleted ones.
 func (a *Adopter) addGroupConfigs(command *fsm.AdoptTopic, all []consumers.GroupConfig) {
-	first, reads := false, make(map[string]bool)
+	first := false
+	reads := make(map[string]bool)
 	for _, o := range command.Offsets {
 		reads[string(o.Group)] = true
 	}

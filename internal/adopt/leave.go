@@ -151,7 +151,8 @@ func (a *Adopter) leaveHere(ctx context.Context, o LeaveRequest) LeaveReport {
 	}
 	if a.cfg.HandBackSettings != nil && !o.Backup {
 		busy, failed := a.cfg.HandBackSettings(ctx)
-		r.Busy, err = busy, errors.Join(err, failed)
+		r.Busy = busy
+		err = errors.Join(err, failed)
 		r.WithFillers, r.Loaded = a.cfg.NeedsLogDir()
 	}
 	if err != nil {

@@ -66,7 +66,8 @@ func (a *Adopter) dropPrescan() int64 {
 
 // reservation asks for the topic id under which a takeover continues to read a topic. again says that this id was in the way.
 func (a *Adopter) reservation(p *adoptPlan, again bool) fsm.ReserveTopic {
-	r, prescan := fsm.ReserveTopic{Name: p.request.Topic}, p.request.prescan
+	r := fsm.ReserveTopic{Name: p.request.Topic}
+	prescan := p.request.prescan
 	if prescan == nil {
 		return r
 	}
@@ -87,7 +88,8 @@ func (a *Adopter) logProgress(ctx context.Context) {
 
 // takeOverProgress says what the takeover does, and how long it will still read.
 func (a *Adopter) takeOverProgress() string {
-	step, prescan := a.progress.Get(), a.cfg.TakeOver.Prescan
+	step := a.progress.Get()
+	prescan := a.cfg.TakeOver.Prescan
 	if prescan == nil {
 		return step
 	}

@@ -250,7 +250,8 @@ func (a *Adopter) Unadopted(ctx context.Context, name string) (bool, error) {
 func (a *Adopter) voidAdoption(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
 	defer cancel()
-	err, reserved := a.requests.CatalogCurrent(ctx), false
+	err := a.requests.CatalogCurrent(ctx)
+	reserved := false
 	a.node.Catalog().Read(func(g *fsm.Group) { reserved = g.Catalog.Reserved(name) })
 	if err != nil || !reserved {
 		return err

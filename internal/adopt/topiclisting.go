@@ -35,7 +35,10 @@ const (
 
 // topicListing returns the listing in the catalog, and whether the initial one is still awaited.
 func topicListing(n *raftnode.Node) (s fsm.Adoption, awaited bool) {
-	n.Catalog().Read(func(g *fsm.Group) { s, awaited = g.Catalog.Adoption, g.Catalog.BrokersUnasked() })
+	n.Catalog().Read(func(g *fsm.Group) {
+		s = g.Catalog.Adoption
+		awaited = g.Catalog.BrokersUnasked()
+	})
 	return s, awaited
 }
 
@@ -56,7 +59,8 @@ func (l *topicLister) due() bool {
 
 // note commits the brokers' topics to the catalog, if they have changed.
 func (l *topicLister) note(ctx context.Context, r *ForeignReport) error {
-	l.at, l.silent = time.Now(), slices.Collect(maps.Keys(r.Silent))
+	l.at = time.Now()
+	l.silent = slices.Collect(maps.Keys(r.Silent))
 	known, _ := topicListing(l.adopter.node)
 	missing := l.adopter.brokers.unlisted(r.Silent)
 	l.adopter.unlisted.Set(missing)
@@ -91,7 +95,8 @@ func (l *topicLister) note(ctx context.Context, r *ForeignReport) error {
 func boundedNames(names []string) []string {
 	slices.Sort(names)
 	names = slices.Compact(names)
-	for i, size := 0, 0; i < len(names); i++ {
+	size := 0
+	for i := 0; i < len(names); i++ {
 		size += len(names[i]) + 3
 		if size > maxWaitingBytes {
 			names = names[:i]

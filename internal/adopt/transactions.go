@@ -63,6 +63,7 @@ func (a *Adopter) abortOpen(ctx context.Context, p *adoptPlan, topic uint64) err
 	if err := a.compareCopies(ctx, p, topic, nodes...); err != nil {
 		return err
 	}
-	p.discard, p.result = nil, AdoptResult{AbortedOn: abortedOn, Aborted: aborted}
+	p.discard = nil
+	p.result = AdoptResult{AbortedOn: abortedOn, Aborted: aborted}
 	return p.decide(a.node.WithBroker(a.node.Catalog().Voters()))
 }

@@ -106,7 +106,8 @@ func (u *Uploader) updateLogStarts(c *clusterState) (moved bool) {
 	maps.DeleteFunc(u.logStarts, func(tp fsm.TP, _ int64) bool { return c.State.Topics[tp.Topic].Partitions == 0 })
 	for tp, log := range c.logs {
 		if log.Start != u.logStarts[tp] && c.State.Topics[tp.Topic].Partitions > 0 {
-			u.logStarts[tp], moved = log.Start, true
+			u.logStarts[tp] = log.Start
+			moved = true
 		}
 	}
 	return moved

@@ -77,7 +77,9 @@ func (p *pointWriter) checkCompacted(ctx context.Context, at format.TP, part *fo
 		return err
 	}
 	r.compactedRanges++
-	p.rereads[at], part.Hash, part.HasHash = r, p.c.logs[fsm.TP(at)].Hash, true
+	p.rereads[at] = r
+	part.Hash = p.c.logs[fsm.TP(at)].Hash
+	part.HasHash = true
 	return nil
 }
 

@@ -37,7 +37,7 @@ func TestPointHasTheDeadLettersBelowItsStartOffsets(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	start := c.shareOffsets(nil)[format.GroupTP{Group: "g", TP: format.TP{Topic: 1}}]
+	start := c.shareOffsets(nil)[format.GroupTP{Group: "g", Topic: 1}]
 	if letters := c.logs[fsm.TP{Topic: 2}].End; start == 0 || letters < start {
 		t.Errorf("the point has %d dead letters for %d rejected records", letters, start)
 	}

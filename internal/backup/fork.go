@@ -32,11 +32,14 @@ func (u *Uploader) checkOrigin(c *Catalog) error {
 	if c.Notes.Number > 0 && c.State.Cluster.RecoveryNumber != n.RecoveryNumber {
 		return &forkError{"recovered", "the cluster was recovered"}
 	}
-	originals, copies, unannounced := 0, 0, 0
+	originals := 0
+	copies := 0
+	unannounced := 0
 	for id, dataDir := range c.DataDirs {
 		moved, announced := c.DataDirMoved[id]
 		if len(n.DataDirs) > 0 { // compare with the notes; without them, each node has compared with its last start
-			moved, announced = dataDir != n.DataDirs[id], dataDir != ""
+			moved = dataDir != n.DataDirs[id]
+			announced = dataDir != ""
 		}
 		switch {
 		case len(n.DataDirs) > 0 && n.DataDirs[id] == "":

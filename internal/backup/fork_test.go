@@ -165,7 +165,7 @@ func TestGenerationOfADrillIsNeitherContinuedNorDeleted(t *testing.T) {
 	w.older = true
 	u := threePoints(w, a)
 	drill := format.Name{Generation: &format.Generation{ClusterFolder: testFolder, Number: 2, BeganMs: w.nowMs}}.Next(time.UnixMilli(w.nowMs), true)
-	m.objects[drill.String()] = must(must(format.NewWriter(testKeys)).Finish(drill, &format.Header{Changes: format.Changes{Cluster: &format.Cluster{RecoveryNumber: 1}}}, nil))
+	m.objects[drill.String()] = must(must(format.NewWriter(testKeys)).Finish(drill, &format.Header{Cluster: &format.Cluster{RecoveryNumber: 1}}, nil))
 	w.older = false
 	for i := range 6 {
 		w.write(plain, nil)
@@ -188,7 +188,7 @@ func TestRecoveredClusterKeepsTheFolderThatItHasWritten(t *testing.T) {
 		w.recovery++
 		if written { // by a build that did not switch folders
 			first = format.Name{Generation: &format.Generation{ClusterFolder: testFolder, Number: 2, BeganMs: w.nowMs}}.Next(time.UnixMilli(w.nowMs), true)
-			m.objects[first.String()] = must(must(format.NewWriter(testKeys)).Finish(first, &format.Header{Changes: format.Changes{Cluster: &format.Cluster{RecoveryNumber: 1}}}, nil))
+			m.objects[first.String()] = must(must(format.NewWriter(testKeys)).Finish(first, &format.Header{Cluster: &format.Cluster{RecoveryNumber: 1}}, nil))
 		}
 		w.older = false
 		w.catchUp(newUploader(a, w))

@@ -52,7 +52,8 @@ func (g *generation) remainingOffsets() remainingOffsets {
 
 func (t *copyTrend) update(now remainingOffsets) (f copyForecast) {
 	if t.first.at.IsZero() {
-		t.first, t.lastProgress = now, now
+		t.first = now
+		t.lastProgress = now
 	}
 	if now.backlog < t.lastProgress.backlog || now.total < t.lastProgress.total {
 		t.lastProgress = now

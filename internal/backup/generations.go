@@ -58,7 +58,7 @@ func (u *Uploader) chooseGenerations(s *session, c *clusterState, full bool) {
 	}
 	s.highestNumber++
 	g := &format.Generation{ClusterFolder: s.folder, Number: s.highestNumber, BeganMs: c.readAt.UnixMilli(), ID: format.NewID()}
-	s.activeGenerations = append(s.activeGenerations, &generation{position: position{last: format.Name{Generation: g}, progress: progress{state: new(format.State)}},
+	s.activeGenerations = append(s.activeGenerations, &generation{last: format.Name{Generation: g}, progress: progress{state: new(format.State)},
 		mismatches: map[format.TP]hashMismatch{}})
 	u.log.Info("the backup begins a full copy", "generation", g.String())
 }

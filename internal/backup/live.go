@@ -51,7 +51,10 @@ func (l *Live) Serve() {
 // Folder returns the cluster's folder in the store, or "" until the catalog has the random seed that is part of the folder's name.
 func (l *Live) Folder() (folder string) {
 	var stored fsm.BackupNotes
-	l.Node.Catalog().Read(func(g *fsm.Group) { folder, stored = l.origin(g.Catalog), g.Catalog.Backup })
+	l.Node.Catalog().Read(func(g *fsm.Group) {
+		folder = l.origin(g.Catalog)
+		stored = g.Catalog.Backup
+	})
 	n, _ := readNotes(stored) // the uploader reports this error
 	return folder + n.Fork.Suffix
 }
@@ -87,12 +90,16 @@ func (l *Live) Catalog(ctx context.Context) (*Catalog, error) {
 	var replacing bool
 	l.Node.Catalog().Read(func(g *fsm.Group) {
 		replacing = g.Catalog.ReplacesTopic()
-		c.Origin, c.NextWriter = l.origin(g.Catalog), g.Catalog.Transactions.NextWriter(uint64(g.Catalog.TopicSeed), g.Recovery)
-		c.State, c.Notes = copyCatalog(g, published.HighestTerm()), g.Catalog.Backup
+		c.Origin = l.origin(g.Catalog)
+		c.NextWriter = g.Catalog.Transactions.NextWriter(uint64(g.Catalog.TopicSeed), g.Recovery)
+		c.State = copyCatalog(g, published.HighestTerm())
+		c.Notes = g.Catalog.Backup
 		for id := range g.Catalog.Nodes {
 			// A starting node announces its data_dir soon.
-			if c.DataDirs[id] = ""; announced[id] != nil && announced[id].Place != "" {
-				c.DataDirs[id], c.DataDirMoved[id] = announced[id].Place, announced[id].Moved
+			c.DataDirs[id] = ""
+			if announced[id] != nil && announced[id].Place != "" {
+				c.DataDirs[id] = announced[id].Place
+				c.DataDirMoved[id] = announced[id].Moved
 			}
 		}
 		for t := range g.Catalog.Transactions.All() {
@@ -111,7 +118,8 @@ func (l *Live) Catalog(ctx context.Context) (*Catalog, error) {
 		return nil, errReplacing
 	}
 	c.setOffsets(offsets, l.Excludes)
-	if c.State.Cluster.Defaults = l.Defaults(); c.Origin == "" || c.State.Cluster.Defaults == nil {
+	c.State.Cluster.Defaults = l.Defaults()
+	if c.Origin == "" || c.State.Cluster.Defaults == nil {
 		return nil, errNotInitialized
 	}
 	return c, nil
@@ -230,7 +238,8 @@ func (l *Live) groupLogs(ctx context.Context, group uint32) (logs []Log, err err
 				log.UnhashedBelow = o.Adopted.Unhashed(tp.Partition)
 			}
 			if i := slices.IndexFunc(p.HashPoints, func(h partlog.HashPoint) bool { return h.Offset >= p.LogStart }); i >= 0 {
-				log.FirstHashOffset, log.FirstHash = p.HashPoints[i].Offset, p.HashPoints[i].Hash
+				log.FirstHashOffset = p.HashPoints[i].Offset
+				log.FirstHash = p.HashPoints[i].Hash
 			}
 			logs = append(logs, log)
 		}

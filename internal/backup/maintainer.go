@@ -58,7 +58,8 @@ func (k *maintainer) run(ctx context.Context) {
 		var again <-chan time.Time
 		switch {
 		case c == nil:
-			k.successorPass, k.dailyPass = nil, nil
+			k.successorPass = nil
+			k.dailyPass = nil
 		case k.step(ctx, c) && ctx.Err() == nil:
 			continue
 		case k.dailyPass.inProgress() || k.successorPass.inProgress():
@@ -80,7 +81,8 @@ func (k *maintainer) run(ctx context.Context) {
 func (k *maintainer) step(ctx context.Context, c *clusterListing) bool {
 	if !c.expiryDone || !k.dailyPass.canContinue(c) {
 		more, err := k.expire(ctx, c)
-		c.expiryDone, c.expiryErr = !more, err
+		c.expiryDone = !more
+		c.expiryErr = err
 	}
 	k.deletionPending.Store(!c.expiryDone)
 
@@ -102,7 +104,10 @@ func (k *maintainer) step(ctx context.Context, c *clusterListing) bool {
 	}
 
 	if ctx.Err() == nil {
-		k.u.updateReport(func(r *Report) { r.Undeleted, r.Unverified = errorText(c.expiryErr), errorText(verifyErr) })
+		k.u.updateReport(func(r *Report) {
+			r.Undeleted = errorText(c.expiryErr)
+			r.Unverified = errorText(verifyErr)
+		})
 		k.u.reportNotes(c.listedAt)
 	}
 	if due != nil {
@@ -183,7 +188,8 @@ func (k *maintainer) expire(ctx context.Context, c *clusterListing) (more bool, 
 	if r := k.successorPass; r != nil { // keep to the pass in progress, or a slow pass would restart with each new generation
 		i := slices.IndexFunc(c.generations, func(g *archive.Generation) bool { return g.ID == r.generation.ID })
 		if expiredBefore, passGeneration := k.findExpired(c.generations[:i+1], now); len(expiredBefore) > 0 && passGeneration.ID == r.generation.ID {
-			expired, successor = expiredBefore, passGeneration
+			expired = expiredBefore
+			successor = passGeneration
 		}
 	}
 	if len(expired) == 0 {
@@ -262,7 +268,8 @@ func (k *maintainer) findExpired(generations []*archive.Generation, now time.Tim
 
 // deleteUnfinished deletes the leftovers of failed uploads. It waits for backup.keep, because points after a lost object look the same.
 func (k *maintainer) deleteUnfinished(ctx context.Context, c *clusterListing, now time.Time) error {
-	limit, all := now.Add(-k.u.longestKeep()).UnixMilli(), c.failedUploads
+	limit := now.Add(-k.u.longestKeep()).UnixMilli()
+	all := c.failedUploads
 	c.failedUploads = nil
 	return k.delete(ctx, without(all, func(p archive.Point) bool { return p.TimeMs >= limit }))
 }

@@ -89,7 +89,8 @@ func (n *notes) addDamage(d damage) bool {
 	if n.isDamaged(d.GenerationID) {
 		return false
 	}
-	if n.Damage = appendBounded(n.Damage, d, maxDamage); n.LastVerification.GenerationID == d.GenerationID {
+	n.Damage = appendBounded(n.Damage, d, maxDamage)
+	if n.LastVerification.GenerationID == d.GenerationID {
 		n.LastVerification = verification{}
 	}
 	if n.DailyPass.Result.GenerationID == d.GenerationID {
@@ -153,7 +154,10 @@ func (b *notesCache) refresh(c *Catalog) (changed bool, err error) {
 		return false, err
 	}
 	uncommitted := without(b.current.Damage, func(d damage) bool { return b.committed.isDamaged(d.GenerationID) || n.Fork != b.current.Fork })
-	b.origin, b.number, b.committed, b.current = c.Origin, c.Notes.Number, n, n
+	b.origin = c.Origin
+	b.number = c.Notes.Number
+	b.committed = n
+	b.current = n
 	for _, d := range uncommitted {
 		b.current.addDamage(d)
 	}
@@ -190,13 +194,15 @@ func (b *notesCache) nextTag() format.WriterTag {
 // replacement is not nil, it replaces the current notes. Only one goroutine may call commit and refresh.
 func (b *notesCache) commit(ctx context.Context, cluster Cluster, replacement *notes) error {
 	b.mu.Lock()
-	n, tag := *cmp.Or(replacement, &b.current), format.WriterTag{UploaderID: b.tag.UploaderID, NotesNumber: b.number + 1}
+	n := *cmp.Or(replacement, &b.current)
+	tag := format.WriterTag{UploaderID: b.tag.UploaderID, NotesNumber: b.number + 1}
 	same := b.tag.NotesNumber == b.number && b.number > 0 && reflect.DeepEqual(n, b.committed)
 	b.mu.Unlock()
 	if same {
 		return nil
 	}
-	if n.Writers = without(n.Writers, func(w format.WriterTag) bool { return w.UploaderID == tag.UploaderID }); len(n.Writers) >= maxWriters {
+	n.Writers = without(n.Writers, func(w format.WriterTag) bool { return w.UploaderID == tag.UploaderID })
+	if len(n.Writers) >= maxWriters {
 		n.EvictedNumber = n.Writers[len(n.Writers)-maxWriters].NotesNumber
 	}
 	n.Writers = appendBounded(n.Writers, tag, maxWriters)
@@ -212,8 +218,11 @@ func (b *notesCache) commit(ctx context.Context, cluster Cluster, replacement *n
 	if replacement != nil {
 		b.current = n
 	}
-	b.number, b.tag, b.committed = tag.NotesNumber, tag, n
-	b.current.Writers, b.current.EvictedNumber = n.Writers, n.EvictedNumber
+	b.number = tag.NotesNumber
+	b.tag = tag
+	b.committed = n
+	b.current.Writers = n.Writers
+	b.current.EvictedNumber = n.EvictedNumber
 	return nil
 }
 

@@ -31,14 +31,17 @@ func (u *Uploader) BackUpNow(ctx context.Context, full bool) (NowResult, error) 
 		u.fullDue.Store(true)
 	}
 	u.listingDue.Store(true)
-	seenRound, lastReadAt := u.rounds.Load(), time.Now()
+	seenRound := u.rounds.Load()
+	lastReadAt := time.Now()
 	lastReadRound := seenRound
 	watch.Signal(u.wake)
 	for retried := false; ; {
 		o, changed := u.outcome.Changed()
 		if o.round > seenRound {
-			if seenRound = o.round; o.readErr == nil {
-				lastReadAt, lastReadRound = time.Now(), seenRound
+			seenRound = o.round
+			if o.readErr == nil {
+				lastReadAt = time.Now()
+				lastReadRound = seenRound
 			}
 			switch {
 			case o.storeErr != nil:

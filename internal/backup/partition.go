@@ -45,7 +45,8 @@ func (p *pointWriter) beginPartition(at format.TP) int64 {
 		// The generation may have runs from before the topic was left out, and no longer knows which of their transactions aborted.
 		part.Run = uint64(p.g.last.Number) << runsPerPointBits
 	}
-	if part.FullyStored = false; !hasLog {
+	part.FullyStored = false
+	if !hasLog {
 		return 0
 	}
 	p.g.purges.observe(at.Topic, part, log.Start)
@@ -73,17 +74,23 @@ func (p *pointWriter) restart(at format.TP, old format.Partition) format.Partiti
 
 // advanceStart advances the log start, and counts the offsets that retention deleted before they were backed up.
 func (p *pointWriter) advanceStart(part *format.Partition, start int64) {
-	if part.Start = min(max(part.Start, start), part.End); part.StoredEnd >= part.Start {
+	part.Start = min(max(part.Start, start), part.End)
+	if part.StoredEnd >= part.Start {
 		return
 	}
 	if part.WasFullyStored {
 		p.missedOffsets += part.Start - part.StoredEnd
 	}
-	part.StoredEnd, part.Hash, part.HasHash = part.Start, 0, false
+	part.StoredEnd = part.Start
+	part.Hash = 0
+	part.HasHash = false
 }
 
 func (p *pointWriter) markFullyStored(at format.TP, part *format.Partition) {
-	part.FullyStored, part.WasFullyStored, part.Hash, part.HasHash = true, true, p.c.logs[fsm.TP(at)].Hash, true
+	part.FullyStored = true
+	part.WasFullyStored = true
+	part.Hash = p.c.logs[fsm.TP(at)].Hash
+	part.HasHash = true
 	delete(p.rereads, at)
 	delete(p.g.mismatches, at)
 }
@@ -167,7 +174,8 @@ func (p *pointWriter) read(ctx context.Context, node int32, at format.TP, from i
 
 // addStretch adds consecutive batches to the object. At the end of the partition it checks the hash.
 func (p *pointWriter) addStretch(ctx context.Context, at format.TP, node int32, s *repair.Stretch) (err error) {
-	part, log := p.state.Partitions[at], p.c.logs[fsm.TP(at)]
+	part := p.state.Partitions[at]
+	log := p.c.logs[fsm.TP(at)]
 	defer func() { p.state.Partitions[at] = part }()
 	if s.Gaps && !p.pinSource(at, &part, node) {
 		return nil
@@ -198,7 +206,8 @@ func mismatchError(node int32) error {
 // addBatches adds batches to the object, except transaction markers, fillers (placeholders for empty offsets) and aborted batches.
 func (p *pointWriter) addBatches(at format.TP, part *format.Partition, s *repair.Stretch) (err error) {
 	log := p.c.logs[fsm.TP(at)]
-	keptBatches, newestMs := s.Batches[:0], int64(0) // filters in place
+	keptBatches := s.Batches[:0]
+	newestMs := int64(0) // filters in place
 	defer func() {
 		if len(keptBatches) > 0 {
 			p.u.writer.Add(at, part.Run, keptBatches, newestMs)
@@ -251,11 +260,13 @@ func advance(part *format.Partition, it partlog.Item, log Log, offsetGaps bool) 
 		}
 	}
 	if !part.HasHash && !offsetGaps && it.Base == log.FirstHashOffset && it.Base > 0 {
-		part.Hash, part.HasHash = log.FirstHash, true
+		part.Hash = log.FirstHash
+		part.HasHash = true
 	}
 	part.Hash = partlog.Position{Offset: it.Base, Hash: part.Hash}.Advance(it).Hash
 	if !part.HasHash || !it.Kind.Committed() || it.ByCopyProducer() || it.Base < log.UnhashedBelow {
-		part.Hash, part.HasHash = 0, false
+		part.Hash = 0
+		part.HasHash = false
 	}
 	part.StoredEnd = min(it.End(), part.End)
 	return nil
@@ -265,6 +276,8 @@ func skipOffsetGap(part *format.Partition, to int64, allowed bool) error {
 	if !allowed {
 		return fmt.Errorf("there is nothing at offset %d", part.StoredEnd)
 	}
-	part.StoredEnd, part.Hash, part.HasHash = to, 0, false
+	part.StoredEnd = to
+	part.Hash = 0
+	part.HasHash = false
 	return nil
 }

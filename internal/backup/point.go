@@ -35,7 +35,8 @@ type progress struct {
 
 func (p progress) clone() progress {
 	s := *p.state // its other maps are replaced, never modified
-	s.Partitions, s.UncommittedTxns = cloneMap(s.Partitions), cloneMap(s.UncommittedTxns)
+	s.Partitions = cloneMap(s.Partitions)
+	s.UncommittedTxns = cloneMap(s.UncommittedTxns)
 	return progress{&s, cloneMap(p.rereads)}
 }
 
@@ -93,13 +94,16 @@ func (p *pointWriter) take(ctx context.Context) error {
 				continue
 			}
 			p.g.failedTopics[at.Topic] = p.g.failedTopics[at.Topic] || !errors.Is(readErr, errNoSource)
-			failed, p.readErr = append(failed, at), readErr
+			failed = append(failed, at)
+			p.readErr = readErr
 		}
-		if todo = failed; len(failed) == 0 && !p.hasMoreToRead {
+		todo = failed
+		if len(failed) == 0 && !p.hasMoreToRead {
 			p.readErr = nil
 		}
 	}
-	p.readErr, p.missedRecords = cmp.Or(p.readErr, deletedErr), deletedErr != nil
+	p.readErr = cmp.Or(p.readErr, deletedErr)
+	p.missedRecords = deletedErr != nil
 	p.hasMoreToRead = p.hasMoreToRead || p.needsUncompactedRange() && p.readErr == nil && p.c.logsErr == nil
 	if err := p.store(ctx); err != nil {
 		return err
@@ -123,7 +127,9 @@ func (p *pointWriter) extendDeadline(took time.Duration) {
 func (p *pointWriter) begin() (todo []format.TP) {
 	p.progress = p.g.progress.clone()
 	s := p.c.State
-	s.Partitions, s.UncommittedTxns, s.ShareOffsets = p.state.Partitions, p.state.UncommittedTxns, p.c.shareOffsets(p.state.ShareOffsets)
+	s.Partitions = p.state.Partitions
+	s.UncommittedTxns = p.state.UncommittedTxns
+	s.ShareOffsets = p.c.shareOffsets(p.state.ShareOffsets)
 	p.state = &s
 	maps.DeleteFunc(s.Partitions, func(at format.TP, _ format.Partition) bool { return s.Topics[at.Topic].Partitions == 0 })
 	maps.DeleteFunc(p.rereads, func(at format.TP, _ reread) bool { return s.Topics[at.Topic].Partitions == 0 })
@@ -132,7 +138,8 @@ func (p *pointWriter) begin() (todo []format.TP) {
 		for n := range t.Partitions {
 			at := format.TP{Topic: id, Partition: n}
 			if left := p.beginPartition(at); left > 0 {
-				todo, backlog[id] = append(todo, at), backlog[id]+left
+				todo = append(todo, at)
+				backlog[id] = backlog[id] + left
 			}
 		}
 	}
@@ -159,11 +166,13 @@ func (p *pointWriter) begin() (todo []format.TP) {
 // store sends what was read as the next object, unless nothing has changed.
 func (p *pointWriter) store(ctx context.Context) error {
 	p.resolveTransactions()
-	g, w := p.g, p.u.writer
+	g := p.g
+	w := p.u.writer
 	name := g.last.Next(p.c.readAt, p.state.Complete())
 	h := &format.Header{Changes: p.state.ChangesSince(g.progress.state), WriterTag: p.u.notes.nextTag()}
 	if h.IsEmpty() {
-		if h.UnchangedPoints = g.unchangedPoints + 1; !name.Complete || p.c.readAt.Sub(g.last.Time()).Abs() < idlePointInterval {
+		h.UnchangedPoints = g.unchangedPoints + 1
+		if !name.Complete || p.c.readAt.Sub(g.last.Time()).Abs() < idlePointInterval {
 			g.progress.rereads = cloneMap(p.rereads)
 			return w.Reset()
 		}
@@ -182,11 +191,14 @@ func (p *pointWriter) store(ctx context.Context) error {
 	if err := p.uploads.send(ctx, name, object); err != nil {
 		return err
 	}
-	if g.recentPositions, g.position = appendBounded(g.recentPositions, g.position, format.MaxInFlight), next; name.Number == 1 {
+	g.recentPositions = appendBounded(g.recentPositions, g.position, format.MaxInFlight)
+	g.position = next
+	if name.Number == 1 {
 		g.firstPoint = name
 	}
 	if name.Complete && g.firstCompleteNumber == 0 {
-		g.firstCompleteNumber, g.backlogEnds = name.Number, nil
+		g.firstCompleteNumber = name.Number
+		g.backlogEnds = nil
 	}
 	return w.Reset()
 }
@@ -206,7 +218,8 @@ func (p *pointWriter) trackTransaction(at format.TP, it partlog.Item, stored boo
 	default:
 		return
 	}
-	if p.state.UncommittedTxns[key] = s; p.c.committed(w, partlog.Outcome(s.Outcome)) {
+	p.state.UncommittedTxns[key] = s
+	if p.c.committed(w, partlog.Outcome(s.Outcome)) {
 		delete(p.state.UncommittedTxns, key)
 	}
 }

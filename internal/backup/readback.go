@@ -55,7 +55,8 @@ func countedBytes(p *archive.Point) float64 { return float64(max(p.Size, minObje
 func (k *maintainer) plan(g *archive.Generation, result verification, required func(*archive.Point) bool) *verifyPass {
 	r := &verifyPass{generation: g, result: result, rate: float64(cmp.Or(k.u.cfg.BytesPerSecond, readBackRate))}
 	points := g.Points[:indexOfNumber(g.Points, result.LastNumber+1)]
-	start, budget := indexOfNumber(points, result.RereadNumber), r.rate*passTime.Seconds()
+	start := indexOfNumber(points, result.RereadNumber)
+	budget := r.rate * passTime.Seconds()
 
 	var bytes float64
 	var firstMs, lastMs int64
@@ -63,7 +64,8 @@ func (k *maintainer) plan(g *archive.Generation, result verification, required f
 		p := &points[(start+i)%len(points)]
 		switch {
 		case required(p):
-			firstMs, lastMs = min(cmp.Or(firstMs, p.TimeMs), p.TimeMs), max(lastMs, p.TimeMs)
+			firstMs = min(cmp.Or(firstMs, p.TimeMs), p.TimeMs)
+			lastMs = max(lastMs, p.TimeMs)
 		case budget > 0:
 			budget -= countedBytes(p)
 			r.result.RereadNumber = p.Number
@@ -164,7 +166,8 @@ func (k *maintainer) verifyStep(ctx context.Context, r *verifyPass) error {
 		return nil
 	}
 
-	n, bytes := 0, 0.0
+	n := 0
+	bytes := 0.0
 	for ; n < len(r.remaining) && bytes < min(max(stepBytes, r.rate/2), maxStepBytes); n++ {
 		bytes += countedBytes(&r.remaining[n])
 	}
@@ -199,7 +202,8 @@ func (k *maintainer) recordProgress(r *verifyPass) {
 		case r == k.dailyPass && r.inProgress():
 			n.DailyPass = passProgress{Result: r.result, ResumeNumber: r.remaining[0].Number}
 		case r == k.dailyPass:
-			n.LastVerification, n.DailyPass = r.result, passProgress{}
+			n.LastVerification = r.result
+			n.DailyPass = passProgress{}
 		case r.coversAll && !r.inProgress() && n.LastVerification.GenerationID == r.generation.ID:
 			n.LastVerification = r.result
 		}

@@ -40,7 +40,8 @@ const startupRounds = 3
 
 // reportOutcome updates the report with a round's outcome.
 func (u *Uploader) reportOutcome(o *outcome) {
-	problem, otherGenerations := errorText(cmp.Or(o.storeErr, o.readErr)), []string(nil)
+	problem := errorText(cmp.Or(o.storeErr, o.readErr))
+	otherGenerations := []string(nil)
 	if starts := errors.Is(o.readErr, errNotInitialized) || errors.Is(o.readErr, errNoLeader); starts && o.storeErr == nil && o.round <= startupRounds {
 		problem = ""
 	}
@@ -52,17 +53,25 @@ func (u *Uploader) reportOutcome(o *outcome) {
 		if problem != "" && r.Problem == "" {
 			u.log.Warn("the backup has no new complete point", "error", problem)
 		}
-		r.Problem, r.Copying, r.Unstored, r.Others = problem, o.copying, r.Unstored+o.missedOffsets, otherGenerations
-		r.CopySeconds, r.SizeFindings = o.forecast.secondsLeft, sizeWarnings(u.session, o.forecast)
+		r.Problem = problem
+		r.Copying = o.copying
+		r.Unstored += o.missedOffsets
+		r.Others = otherGenerations
+		r.CopySeconds = o.forecast.secondsLeft
+		r.SizeFindings = sizeWarnings(u.session, o.forecast)
 		if o.complete {
-			r.CompleteMs, r.Point, r.Incomplete = o.at.UnixMilli(), "", false
+			r.CompleteMs = o.at.UnixMilli()
+			r.Point = ""
+			r.Incomplete = false
 		}
 		if o.point.Number > 0 {
-			r.Point, r.Generation = o.point.String(), max(r.Generation, o.point.Generation.Number)
+			r.Point = o.point.String()
+			r.Generation = max(r.Generation, o.point.Generation.Number)
 			r.OldestMs = cmp.Or(r.OldestMs, o.point.TimeMs)
 		}
 		if emptied {
-			r.Incomplete, r.OldestMs = true, 0
+			r.Incomplete = true
+			r.OldestMs = 0
 		}
 	})
 	u.reportNotes(o.at)
@@ -86,7 +95,8 @@ func (u *Uploader) reportNotes(at time.Time) {
 			return
 		}
 		n, folder := u.notes.read()
-		r.VerifiedMs, r.Damage = n.LastVerification.AtMs, nil
+		r.VerifiedMs = n.LastVerification.AtMs
+		r.Damage = nil
 		for _, d := range n.Damage {
 			r.Damage = append(r.Damage, fmt.Sprintf("generation %d: %s", d.GenerationNumber, d.Reason))
 			r.Incomplete = r.Incomplete || inGeneration(r.Point, d.GenerationID)
@@ -113,19 +123,34 @@ func inGeneration(point string, generation uint64) bool {
 // mergeReports caches the uploader's report, so that the age of the last restore point is known while the uploader is down.
 func (u *Uploader) mergeReports(uploader int32, reports map[int32]Report) {
 	u.updateReport(func(r *Report) {
-		if r.Uploading = uploader == u.cfg.Self; r.Uploading {
+		r.Uploading = uploader == u.cfg.Self
+		if r.Uploading {
 			r.Unreached = ""
 		} else {
-			r.Problem, r.Undeleted, r.Unverified, r.Copying, r.Others = "", "", "", false, nil
+			r.Problem = ""
+			r.Undeleted = ""
+			r.Unverified = ""
+			r.Copying = false
+			r.Others = nil
 			r.CopySeconds = 0
-			r.StoreFindings, r.SizeFindings, r.ForkFindings = nil, nil, nil
+			r.StoreFindings = nil
+			r.SizeFindings = nil
+			r.ForkFindings = nil
 		}
 		if other := reports[uploader]; !r.Uploading && other.CompleteMs != 0 {
-			r.CompleteMs, r.OldestMs, r.Point, r.VerifiedMs, r.Incomplete, r.Damage = other.CompleteMs, other.OldestMs, other.Point, other.VerifiedMs, other.Incomplete, other.Damage
+			r.CompleteMs = other.CompleteMs
+			r.OldestMs = other.OldestMs
+			r.Point = other.Point
+			r.VerifiedMs = other.VerifiedMs
+			r.Incomplete = other.Incomplete
+			r.Damage = other.Damage
 		}
 		for _, other := range reports {
-			if r.Generation = max(r.Generation, other.Generation); r.CompleteMs == 0 {
-				r.CompleteMs, r.Point, r.Incomplete = other.CompleteMs, other.Point, other.Incomplete
+			r.Generation = max(r.Generation, other.Generation)
+			if r.CompleteMs == 0 {
+				r.CompleteMs = other.CompleteMs
+				r.Point = other.Point
+				r.Incomplete = other.Incomplete
 			}
 		}
 	})
@@ -133,24 +158,30 @@ func (u *Uploader) mergeReports(uploader int32, reports map[int32]Report) {
 
 // giveUp raises this node's Turn, so that another node, if there is one, becomes the uploader. If all fail, the nodes take turns.
 func (u *Uploader) giveUp(why error) {
-	turn, reports := u.Report().Turn, u.cfg.Reports()
+	turn := u.Report().Turn
+	reports := u.cfg.Reports()
 	for _, r := range reports {
 		turn = max(turn, r.Turn)
 	}
 	ownReport := reports[u.cfg.Self]
 	ownReport.Turn = turn + 1
 	updatedReports := cloneMap(reports)
-	if updatedReports[u.cfg.Self] = ownReport; announce.Uploader(updatedReports) == u.cfg.Self {
+	updatedReports[u.cfg.Self] = ownReport
+	if announce.Uploader(updatedReports) == u.cfg.Self {
 		return
 	}
 	u.log.Warn("this node cannot use the store, so another node takes over the backup", "error", why)
-	u.updateReport(func(r *Report) { r.Turn, r.Unreached = ownReport.Turn, why.Error() })
+	u.updateReport(func(r *Report) {
+		r.Turn = ownReport.Turn
+		r.Unreached = why.Error()
+	})
 }
 
 // probe checks that this standby node can reach the store, before it has to take over.
 func (u *Uploader) probe(ctx context.Context) {
 	if r := u.Report(); r.Point != "" && !r.Incomplete {
-		if err := u.checkExists(ctx, r.Point); ctx.Err() == nil {
+		err := u.checkExists(ctx, r.Point)
+		if ctx.Err() == nil {
 			u.updateReport(func(r *Report) { r.Unreached = errorText(err) })
 		}
 	}

@@ -41,7 +41,9 @@ func (u *Uploader) round(ctx context.Context) outcome {
 		u.fullDue.Store(true)
 	}
 	if c == nil || o.storeErr != nil {
-		if o.complete, o.point = false, (format.Name{}); u.session != nil {
+		o.complete = false
+		o.point = (format.Name{})
+		if u.session != nil {
 			u.session.stale = true
 		}
 	}
@@ -64,7 +66,8 @@ func (u *Uploader) commitNotes(ctx context.Context) {
 // prepare reads the cluster's state, and syncs the session with the store. On failure it returns nil, with the error in o.
 func (u *Uploader) prepare(ctx context.Context, full bool, o *outcome) *clusterState {
 	c, err := u.readStateForPoint(ctx)
-	if o.readErr = err; err != nil {
+	o.readErr = err
+	if err != nil {
 		return nil
 	}
 	err = u.checkOrigin(c.Catalog)
@@ -72,7 +75,8 @@ func (u *Uploader) prepare(ctx context.Context, full bool, o *outcome) *clusterS
 		c, err = u.refreshSession(ctx, c, full, o)
 	}
 	if p, ok := errors.AsType[*forkError](err); ok {
-		if o.readErr = u.fork(ctx, c, p); o.readErr != nil {
+		o.readErr = u.fork(ctx, c, p)
+		if o.readErr != nil {
 			return nil
 		}
 		c, err = u.refreshSession(ctx, c, full, o)
@@ -91,22 +95,27 @@ func (u *Uploader) prepare(ctx context.Context, full bool, o *outcome) *clusterS
 // refreshSession lists the store again if the session is stale, and then rereads the cluster's state.
 func (u *Uploader) refreshSession(ctx context.Context, c *clusterState, full bool, o *outcome) (*clusterState, error) {
 	notesBefore, folder := u.notes.read()
-	s, listingRequested := u.session, u.listingDue.Swap(false)
+	s := u.session
+	listingRequested := u.listingDue.Swap(false)
 	if s != nil && s.folder == folder {
-		if s.stale = s.stale || listingRequested || time.Since(s.listedAt) > max(min(time.Hour, u.cfg.Keep/4), listingIntervalFactor*s.listingTime); !s.stale {
+		s.stale = s.stale || listingRequested || time.Since(s.listedAt) > max(min(time.Hour, u.cfg.Keep/4), listingIntervalFactor*s.listingTime)
+		if !s.stale {
 			var err error
-			if s.stale, err = u.hasLostObjects(ctx, s, true); !s.stale {
+			s.stale, err = u.hasLostObjects(ctx, s, true)
+			if !s.stale {
 				return c, err
 			}
 		}
 	}
-	l := &storeScan{u: u, old: s, notesBefore: notesBefore, readErrs: make(map[uint64]error), session: session{folder: folder, listedAt: time.Now()}}
+	l := &storeScan{u: u, old: s, notesBefore: notesBefore, readErrs: make(map[uint64]error), folder: folder, listedAt: time.Now()}
 	var err error
 	if l.listing, err = u.archive.List(ctx, folder); err != nil {
 		return c, err
 	}
-	l.listingTime, l.listedObjects = time.Since(l.listedAt), countObjects(l.listing.Generations)
-	if l.c, o.readErr = u.readStateForPoint(ctx); o.readErr != nil {
+	l.listingTime = time.Since(l.listedAt)
+	l.listedObjects = countObjects(l.listing.Generations)
+	l.c, o.readErr = u.readStateForPoint(ctx)
+	if o.readErr != nil {
 		return c, nil
 	}
 	if _, currentFolder := u.notes.read(); currentFolder != folder {
@@ -136,7 +145,8 @@ func (u *Uploader) takePoints(ctx context.Context, c *clusterState, full bool, o
 		}
 	}
 	u.chooseGenerations(s, c, full)
-	readTime, uploadedBefore := max(time.Second, min(u.cfg.Interval, maxRoundTime)), u.uploadedBytes.Load()
+	readTime := max(time.Second, min(u.cfg.Interval, maxRoundTime))
+	uploadedBefore := u.uploadedBytes.Load()
 	began := time.Now()
 	deadline := began.Add(readTime)
 	firstIndex := s.generationsToSkip()
@@ -157,19 +167,28 @@ func (u *Uploader) takePoints(ctx context.Context, c *clusterState, full bool, o
 		if g.firstCompleteNumber == 0 && p.hasMoreToRead {
 			o.forecast = g.trend.update(g.remainingOffsets())
 		}
-		o.hasMoreToRead, o.copying = o.hasMoreToRead || p.hasMoreToRead, g.firstCompleteNumber == 0
-		if o.missedRecords = o.missedRecords || p.missedRecords; i == firstIndex {
-			o.missedOffsets, o.readErr = p.missedOffsets, cmp.Or(p.readErr, c.logsErr)
+		o.hasMoreToRead = o.hasMoreToRead || p.hasMoreToRead
+		o.copying = g.firstCompleteNumber == 0
+		o.missedRecords = o.missedRecords || p.missedRecords
+		if i == firstIndex {
+			o.missedOffsets = p.missedOffsets
+			o.readErr = cmp.Or(p.readErr, c.logsErr)
 		}
 		if u.recordExpectedObject(g) {
-			o.point, o.complete, o.readErr, s.activeGenerations = g.last, true, nil, s.activeGenerations[i:]
+			o.point = g.last
+			o.complete = true
+			o.readErr = nil
+			s.activeGenerations = s.activeGenerations[i:]
 		}
 	}
 	// If a network share was unmounted during this round, the uploads went to the bare mount point, and are not in the store.
 	if u.uploadedBytes.Load() != uploadedBefore {
 		var isLost bool
 		if isLost, err = u.hasLostObjects(ctx, s, false); isLost {
-			s.stale, o.point, o.complete, o.hasMoreToRead = true, format.Name{}, false, true
+			s.stale = true
+			o.point = format.Name{}
+			o.complete = false
+			o.hasMoreToRead = true
 		}
 	}
 	return err
@@ -187,7 +206,8 @@ func (u *Uploader) recordExpectedObject(g *generation) (intact bool) {
 		u.listingDue.Store(true)
 	}
 	u.notes.edit(g.last.Generation.ClusterFolder, func(n *notes) {
-		if intact = !n.isDamaged(g.last.Generation.ID); g.lastComplete.ID == g.last.ID {
+		intact = !n.isDamaged(g.last.Generation.ID)
+		if g.lastComplete.ID == g.last.ID {
 			return
 		}
 		if g.lastComplete.Number > 0 {

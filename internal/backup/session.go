@@ -84,7 +84,8 @@ func (s *storeScan) classify(ctx context.Context, g *archive.Generation) error {
 			damage = o.ReadErr
 		}
 	}
-	if s.generations = append(s.generations, g); damage != nil {
+	s.generations = append(s.generations, g)
+	if damage != nil {
 		s.readErrs[g.ID] = damage
 	}
 	return nil
@@ -102,7 +103,8 @@ func (s *storeScan) expectedObjects() (names []format.Name) {
 
 // recordLostObjects records missing and unreadable objects as damage, unless they have expired.
 func (s *storeScan) recordLostObjects() {
-	limit, newest := s.c.readAt.Add(-s.u.longestKeep()).UnixMilli(), int64(0)
+	limit := s.c.readAt.Add(-s.u.longestKeep()).UnixMilli()
+	newest := int64(0)
 	for _, g := range s.generations {
 		if p, found := g.Newest(time.Time{}, true); found {
 			newest = max(newest, p.TimeMs)
@@ -173,8 +175,12 @@ func (s *storeScan) resumeGeneration(ctx context.Context, g *archive.Generation)
 		}
 	}
 	if was, at := s.old.cachedPosition(last.Name); was != nil {
-		resumed.progress, resumed.backlogEnds, resumed.mismatches = at.progress, was.backlogEnds, was.mismatches
-		resumed.trend, resumed.purges, resumed.failedTopics = was.trend, was.purges, was.failedTopics
+		resumed.progress = at.progress
+		resumed.backlogEnds = was.backlogEnds
+		resumed.mismatches = was.mismatches
+		resumed.trend = was.trend
+		resumed.purges = was.purges
+		resumed.failedTopics = was.failedTopics
 		return resumed, nil
 	}
 	resumed.progress.state, err = s.u.archive.State(ctx, chain)

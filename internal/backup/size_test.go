@@ -257,7 +257,7 @@ func TestReadBackHasAsManyObjectsInFlightAsTheUpload(t *testing.T) {
 		a.Store = slowReadStore{m, new(atomic.Bool)}
 		var points []archive.Point
 		for range format.MaxInFlight {
-			points = append(points, archive.Point{Name: format.Name{Generation: new(format.Generation)}, Size: format.ObjectBytes + 1<<20})
+			points = append(points, archive.Point{Generation: new(format.Generation), Size: format.ObjectBytes + 1<<20})
 		}
 
 		began := time.Now()

@@ -73,9 +73,11 @@ type Uploader struct {
 
 // New returns an Uploader that does nothing until Run.
 func New(cfg Config, a *archive.Archive, c Cluster) *Uploader {
-	cfg.objectBytes, cfg.readRetryDelay = cmp.Or(cfg.objectBytes, format.ObjectBytes), cmp.Or(cfg.readRetryDelay, readRetryDelay)
+	cfg.objectBytes = cmp.Or(cfg.objectBytes, format.ObjectBytes)
+	cfg.readRetryDelay = cmp.Or(cfg.readRetryDelay, readRetryDelay)
 	u := &Uploader{cfg: cfg, log: cfg.Logger, archive: a, cluster: c, wake: make(chan struct{}, 1)}
-	u.maintainer.u, u.notes.tag.UploaderID = u, format.NewID()
+	u.maintainer.u = u
+	u.notes.tag.UploaderID = format.NewID()
 	u.report.Set(Report{IntervalMs: cfg.Interval.Milliseconds(), KeepMs: cfg.Keep.Milliseconds(), Key: a.KeyID(),
 		Excluded: announce.ExcludedTopics{Patterns: slices.Sorted(slices.Values(cfg.Exclude))}})
 	if a.KeyID() == "" {
@@ -105,16 +107,20 @@ func (u *Uploader) uploadLoop(ctx context.Context) {
 		uploader := announce.Uploader(reports)
 		u.mergeReports(uploader, reports)
 		pause := roleCheckInterval
-		if began := time.Now(); uploader != u.cfg.Self {
+		began := time.Now()
+		if uploader != u.cfg.Self {
 			u.stepDown()
-			if nextRoundAt, failingSince = (time.Time{}), (time.Time{}); began.Sub(probedAt) > probeEvery || u.Report().Unreached != "" && began.Sub(probedAt) > maxRoundTime {
+			nextRoundAt = (time.Time{})
+			failingSince = (time.Time{})
+			if began.Sub(probedAt) > probeEvery || u.Report().Unreached != "" && began.Sub(probedAt) > maxRoundTime {
 				u.probe(ctx)
 				probedAt = began
 			}
 		} else if !began.Before(nextRoundAt) {
 			previous := u.outcome.Get()
 			o := u.round(ctx)
-			nextRoundAt, failingSince = began.Add(u.pauseAfter(previous, o)), u.trackFailure(failingSince, began, o)
+			nextRoundAt = began.Add(u.pauseAfter(previous, o))
+			failingSince = u.trackFailure(failingSince, began, o)
 		}
 		if !nextRoundAt.IsZero() {
 			pause = max(catchUpPause, min(pause, time.Until(nextRoundAt)))
@@ -132,7 +138,10 @@ func (u *Uploader) uploadLoop(ctx context.Context) {
 // stepDown frees the state that only the active uploader needs.
 func (u *Uploader) stepDown() {
 	u.fullDue.Store(false)
-	if u.session, u.writer, u.logStarts = nil, nil, nil; u.maintainer.listing.Get() != nil {
+	u.session = nil
+	u.writer = nil
+	u.logStarts = nil
+	if u.maintainer.listing.Get() != nil {
 		u.maintainer.listing.Set(nil)
 	}
 }

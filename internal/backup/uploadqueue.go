@@ -51,7 +51,9 @@ func (f *uploadQueue) await(maxPending int) error {
 		up := f.pending[0]
 		<-up.done
 		up.cancel()
-		if f.pending[0], f.pending = nil, f.pending[1:]; up.err != nil {
+		f.pending[0] = nil
+		f.pending = f.pending[1:]
+		if up.err != nil {
 			return up.err // the buffer is not reused: the store may still read it
 		}
 		f.u.uploadedBytes.Add(int64(len(up.object)))

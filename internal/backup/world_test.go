@@ -119,7 +119,7 @@ type record struct {
 
 func newWorld(t testing.TB, seed uint64) *world {
 	w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 0)), nowMs: 1_800_000_000_000, topics: map[uint64]format.Topic{}, logs: map[fsm.TP]*worldLog{},
-		ids: []*worldID{{}, {}, {}}, truths: map[int64]*truth{}, down: map[int32]bool{}, cloneState: cloneState{places: map[int32]string{1: "a", 2: "b"}}}
+		ids: []*worldID{{}, {}, {}}, truths: map[int64]*truth{}, down: map[int32]bool{}, places: map[int32]string{1: "a", 2: "b"}}
 	w.create("plain", 2, nil)
 	w.create("brief", 1, map[string]string{"cleanup.policy": "compact", "delete.retention.ms": "0"})
 	w.create("table", 1, map[string]string{"cleanup.policy": "compact"})
@@ -250,7 +250,7 @@ func (w *world) clean(tp fsm.TP, node int32) {
 	}
 }
 
-var bankOffset = format.GroupTP{Group: "bank\xff", TP: format.TP{Topic: 1}}
+var bankOffset = format.GroupTP{Group: "bank\xff", Topic: 1}
 
 func (w *world) Restoring(context.Context) (bool, error) { return false, nil }
 

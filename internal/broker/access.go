@@ -28,8 +28,10 @@ const (
 // ACLs returns every ACL of the broker, or ErrNoAuthorizer.
 func (a *Admin) ACLs(ctx context.Context) ([]kafkawire.ACL, error) {
 	req := kmsg.NewPtrDescribeACLsRequest()
-	req.ResourceType, req.ResourcePatternType = kmsg.ACLResourceTypeAny, kmsg.ACLResourcePatternTypeAny
-	req.Operation, req.PermissionType = kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny
+	req.ResourceType = kmsg.ACLResourceTypeAny
+	req.ResourcePatternType = kmsg.ACLResourcePatternTypeAny
+	req.Operation = kmsg.ACLOperationAny
+	req.PermissionType = kmsg.ACLPermissionTypeAny
 	return a.describeACLs(ctx, req)
 }
 
@@ -151,15 +153,19 @@ func (a *Admin) AlterQuotas(ctx context.Context, changes []kafkawire.QuotaChange
 
 // addEntity sets one part of the quota's entity. A nil name stands for the default.
 func addEntity(q *kafkawire.Quota, kind string, name *string) {
-	is, given := kafkawire.NameDefault, ""
+	is := kafkawire.NameDefault
+	given := ""
 	if name != nil {
-		is, given = kafkawire.NameGiven, *name
+		is = kafkawire.NameGiven
+		given = *name
 	}
 	switch kind {
 	case entityUser:
-		q.UserIs, q.User = is, given
+		q.UserIs = is
+		q.User = given
 	case entityClientID:
-		q.ClientIs, q.Client = is, given
+		q.ClientIs = is
+		q.Client = given
 	}
 }
 

@@ -148,7 +148,7 @@ func refuseSettings(c *kfake.Cluster, ok func(name, value string) bool) {
 					st := kmsg.NewCreateTopicsResponseTopic()
 					st.Topic = rt.Topic
 					st.ErrorCode = kerr.InvalidConfig.Code
-					st.ErrorMessage = kmsg.StringPtr("Unknown topic config name: " + rc.Name)
+					st.ErrorMessage = new("Unknown topic config name: " + rc.Name)
 					resp.Topics = append(resp.Topics, st)
 					return resp, nil, true
 				}

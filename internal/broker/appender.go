@@ -82,7 +82,8 @@ func (a *Appender) connect(d *pendingDial) {
 	a.mu.Lock()
 	a.dial = nil
 	if d.err == nil {
-		a.session, d.session.mode = d.session, a.mode
+		a.session = d.session
+		d.session.mode = a.mode
 	}
 	if a.closed {
 		a.failLocked(ErrClosed)

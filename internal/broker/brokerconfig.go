@@ -93,7 +93,7 @@ func (a *Admin) ConfigureTopic(ctx context.Context, name string, clientConfig ma
 			config[n] = nil
 		}
 		for _, s := range settings {
-			config[s.name] = kmsg.StringPtr(s.values[0])
+			config[s.name] = new(s.values[0])
 		}
 		return a.AlterConfig(ctx, kmsg.ConfigResourceTypeTopic, name, config)
 	})
@@ -119,7 +119,7 @@ func (a *Admin) configureOneByOne(ctx context.Context, name string, config map[s
 	for n, first := range config {
 		tries := []*string{first}
 		for _, v := range values[n][min(1, len(values[n])):] {
-			tries = append(tries, kmsg.StringPtr(v))
+			tries = append(tries, new(v))
 		}
 		var err error
 		for _, v := range tries {

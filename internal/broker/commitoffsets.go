@@ -75,17 +75,22 @@ func offsetsPerCommit(group string, offsets []TopicOffset) int {
 
 func (a *Admin) commitOffsets(ctx context.Context, group string, offsets []TopicOffset) (missing int, err error) {
 	req := kmsg.NewPtrOffsetCommitRequest()
-	req.Group, req.Generation, req.RetentionTimeMillis = group, -1, -1
+	req.Group = group
+	req.Generation = -1
+	req.RetentionTimeMillis = -1
 	indexes := make(map[string]int)
 	for _, o := range offsets {
 		i, known := indexes[o.Topic]
 		if !known {
 			i = len(req.Topics)
-			req.Topics, indexes[o.Topic] = append(req.Topics, kmsg.OffsetCommitRequestTopic{Topic: o.Topic}), i
+			req.Topics = append(req.Topics, kmsg.OffsetCommitRequestTopic{Topic: o.Topic})
+			indexes[o.Topic] = i
 		}
 		// No leader epoch: the broker's epochs differ from the cluster's, so a consumer would detect a truncation.
 		p := kmsg.NewOffsetCommitRequestTopicPartition()
-		p.Partition, p.Offset, p.Metadata = o.Partition, o.Offset, &o.Metadata
+		p.Partition = o.Partition
+		p.Offset = o.Offset
+		p.Metadata = &o.Metadata
 		req.Topics[i].Partitions = append(req.Topics[i].Partitions, p)
 	}
 	resp, err := req.RequestWith(ctx, a.caller)

@@ -47,8 +47,10 @@ func stillLoads(code int16) bool {
 // keyPerPartition returns one key that maps to each partition of a coordinator's topic, by Java's String.hashCode as in Kafka.
 func keyPerPartition(partitions int32) []string {
 	names := make([]string, partitions)
-	for i, left := 0, partitions; left > 0; i++ {
-		name, hash := probeGroup+"-"+strconv.Itoa(i), int32(0)
+	left := partitions
+	for i := 0; left > 0; i++ {
+		name := probeGroup + "-" + strconv.Itoa(i)
+		hash := int32(0)
 		for _, c := range name {
 			hash = 31*hash + c
 		}

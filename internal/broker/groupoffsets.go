@@ -90,7 +90,8 @@ func (a *Admin) offsetsOf(ctx context.Context, group, protocol string, topics []
 
 func (a *Admin) groupOffsets(ctx context.Context, group string, topics []kmsg.OffsetFetchRequestTopic) (map[string][]GroupOffset, error) {
 	req := kmsg.NewPtrOffsetFetchRequest()
-	req.Group, req.Topics = group, topics
+	req.Group = group
+	req.Topics = topics
 	resp, err := req.RequestWith(ctx, a.caller)
 	if err == nil {
 		err = codeError(resp.ErrorCode, nil)

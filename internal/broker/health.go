@@ -89,12 +89,14 @@ func (h *Health) setUp(kind string) {
 }
 
 func (h *Health) setDown(cause error) {
-	s, reason := h.state.Get(), cause.Error()
+	s := h.state.Get()
+	reason := cause.Error()
 	if s.Up {
 		h.cfg.Logger.Warn("broker health changed", "up", false, "kind", s.Kind, "error", reason)
 		h.state.Set(HealthState{Since: time.Now(), Err: reason, Fault: faultOf(cause), Kind: s.Kind})
 	} else if s.Err != reason {
-		s.Err, s.Fault = reason, faultOf(cause)
+		s.Err = reason
+		s.Fault = faultOf(cause)
 		h.state.Set(s)
 	}
 }

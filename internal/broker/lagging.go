@@ -41,7 +41,9 @@ func (l *lagging) noteResponse(r *request, now time.Time) bool {
 	if r.id.role == ordinary {
 		return false
 	}
-	l.producer, l.step, l.responded = r.id.Producer, r.step, now
+	l.producer = r.id.Producer
+	l.step = r.step
+	l.responded = now
 	return l.awaited
 }
 

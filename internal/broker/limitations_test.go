@@ -85,7 +85,7 @@ func TestLimitationsWithDeletionDisabled(t *testing.T) {
 	c.ControlKey(int16(kmsg.DeleteTopics), func(kreq kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
 		resp := kreq.ResponseKind().(*kmsg.DeleteTopicsResponse)
-		resp.Topics = []kmsg.DeleteTopicsResponseTopic{{Topic: kmsg.StringPtr(ScratchTopic + "-test"), ErrorCode: kerr.TopicDeletionDisabled.Code}}
+		resp.Topics = []kmsg.DeleteTopicsResponseTopic{{Topic: new(ScratchTopic + "-test"), ErrorCode: kerr.TopicDeletionDisabled.Code}}
 		return resp, nil, true
 	})
 	for range 2 {

@@ -37,11 +37,13 @@ func (s *Session) Hurry() {
 // nothing is queued. It looks at no more than maxLingering of them. The caller holds mu.
 func (s *Session) lingerLeft() time.Duration {
 	var first time.Time
-	lingering, size := 0, 0
+	lingering := 0
+	size := 0
 	for _, q := range s.order {
 		for i := range q.items {
 			p := &q.items[i]
-			lingering, size = lingering+1, size+p.size()
+			lingering++
+			size += p.size()
 			if p.due.IsZero() || lingering >= maxLingering || size >= maxLingerBytes {
 				return 0
 			}

@@ -28,12 +28,15 @@ func (l listedOffsets) offset(topic string, partition int32) (int64, error) {
 
 func requestOffsets(ctx context.Context, to kmsg.Requestor, partitions map[string][]int32, query offsetQuery) (listedOffsets, error) {
 	req := kmsg.NewPtrListOffsetsRequest()
-	req.ReplicaID, req.IsolationLevel = -1, query.isolation
+	req.ReplicaID = -1
+	req.IsolationLevel = query.isolation
 	for topic, asked := range partitions {
 		t := kmsg.ListOffsetsRequestTopic{Topic: topic}
 		for _, partition := range asked {
 			p := kmsg.NewListOffsetsRequestTopicPartition()
-			p.Partition, p.CurrentLeaderEpoch, p.Timestamp = partition, -1, query.timestamp
+			p.Partition = partition
+			p.CurrentLeaderEpoch = -1
+			p.Timestamp = query.timestamp
 			t.Partitions = append(t.Partitions, p)
 		}
 		req.Topics = append(req.Topics, t)

@@ -110,7 +110,8 @@ func (a *Admin) UserTopicNames(ctx context.Context) (names []string, err error) 
 
 func requestMetadata(ctx context.Context, to kmsg.Requestor, topics []kmsg.MetadataRequestTopic) (*kmsg.MetadataResponse, error) {
 	req := kmsg.NewPtrMetadataRequest()
-	req.Topics, req.AllowAutoTopicCreation = topics, false
+	req.Topics = topics
+	req.AllowAutoTopicCreation = false
 	return req.RequestWith(ctx, to)
 }
 

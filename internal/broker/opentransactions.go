@@ -143,7 +143,8 @@ func (a *Admin) AbortOpen(ctx context.Context, topic string, partitions int32) e
 // fence sends InitProducerId for a transactional id, which makes the coordinator abort its open transaction.
 func (a *Admin) fence(ctx context.Context, t Coordinated) error {
 	req := kmsg.NewPtrInitProducerIDRequest()
-	req.TransactionalID, req.TransactionTimeoutMillis = &t.ID, t.timeoutMs
+	req.TransactionalID = &t.ID
+	req.TransactionTimeoutMillis = t.timeoutMs
 	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
 	return await(ctx, func() (bool, error) { // the coordinator may still load the id

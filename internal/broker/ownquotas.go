@@ -24,13 +24,15 @@ func (a *Admin) OwnQuotas(ctx context.Context, user string) (map[string]float64,
 		return nil, err
 	}
 	user = cmp.Or(user, Anonymous)
-	out, best := make(map[string]float64), make(map[string]int8)
+	out := make(map[string]float64)
+	best := make(map[string]int8)
 	for q, v := range all {
 		if q.UserIs == kafkawire.NameGiven && q.User != user || q.ClientIs == kafkawire.NameGiven && q.Client != ClientID {
 			continue
 		}
 		if rank := 3*q.UserIs + q.ClientIs; rank > best[q.Key] {
-			best[q.Key], out[q.Key] = rank, v
+			best[q.Key] = rank
+			out[q.Key] = v
 		}
 	}
 	maps.DeleteFunc(out, func(_ string, v float64) bool { return v >= NoLimit })

@@ -86,7 +86,8 @@ func (r *Reader) readRange(ctx context.Context, want scanRange) (fetched, error)
 		}
 		records := got.RecordBatches
 		if want.committed { // the broker reads its stable offset before the batches
-			if want.to = min(want.to, got.LastStableOffset); want.to <= want.from {
+			want.to = min(want.to, got.LastStableOffset)
+			if want.to <= want.from {
 				records = nil
 			}
 		}

@@ -160,7 +160,8 @@ func (r *Reader) scan(ctx context.Context, want scanRange, fn func([]byte) error
 		}
 		switch {
 		case next > want.from:
-			want.from, want.maxBytes = next, base
+			want.from = next
+			want.maxBytes = base
 		case need == 0:
 			return fmt.Errorf("%w: nothing at offset %d", ErrNoBatch, want.from)
 		default:

@@ -54,7 +54,8 @@ func (c *conn) authenticate(ctx context.Context, cfg *Config) error {
 		return err
 	}
 	hello := kmsg.NewPtrSASLHandshakeRequest()
-	hello.Version, hello.Mechanism = 1, cfg.SASL.Name()
+	hello.Version = 1
+	hello.Mechanism = cfg.SASL.Name()
 	got, err := c.call(ctx, hello)
 	if err != nil {
 		return err
@@ -69,7 +70,8 @@ func (c *conn) authenticate(ctx context.Context, cfg *Config) error {
 	}
 	for done := false; !done; {
 		req := kmsg.NewPtrSASLAuthenticateRequest()
-		req.Version, req.SASLAuthBytes = version, next
+		req.Version = version
+		req.SASLAuthBytes = next
 		if got, err = c.call(ctx, req); err != nil {
 			// Some brokers close the connection instead of responding. io.EOF is not
 			// wrapped: dial would try again with an older ApiVersions request.

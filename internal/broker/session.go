@@ -258,7 +258,8 @@ func (s *Session) pop(corr int32) (*request, error) {
 	if len(s.inflight) == 0 || s.inflight[0].corr != corr || !s.inflight[0].written {
 		return nil, fmt.Errorf("%w: unexpected response with correlation id %d", ErrMalformed, corr)
 	}
-	r, wasBusy := s.inflight[0], s.busy()
+	r := s.inflight[0]
+	wasBusy := s.busy()
 	s.inflight[0] = nil
 	s.inflight = s.inflight[1:]
 	if awaited := s.lagging.noteResponse(r, time.Now()); awaited || wasBusy && len(s.order) > 0 {
@@ -334,8 +335,11 @@ func (r *request) abandon(cause error) {
 func (s *Session) drain() {
 	s.mu.Lock()
 	cause := s.cause
-	inflight, order := s.inflight, s.order
-	s.inflight, s.order, s.queues = nil, nil, nil
+	inflight := s.inflight
+	order := s.order
+	s.inflight = nil
+	s.order = nil
+	s.queues = nil
 	s.mu.Unlock()
 
 	for _, r := range inflight {
@@ -360,7 +364,8 @@ func (s *Session) drain() {
 func (s *Session) drainLate() {
 	for {
 		s.mu.Lock()
-		late, cause := s.late.items, s.cause
+		late := s.late.items
+		cause := s.cause
 		s.late.items = nil
 		if len(late) == 0 {
 			s.late.draining = false

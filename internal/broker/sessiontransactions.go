@@ -69,13 +69,18 @@ func declined(r *request) map[topicPartition]Result {
 
 func (s *Session) markersRequest(r *request) *kmsg.WriteTxnMarkersRequest {
 	m := kmsg.NewWriteTxnMarkersRequestMarker()
-	m.ProducerID, m.ProducerEpoch, m.CoordinatorEpoch, m.Committed = r.id.Producer, r.id.ProducerEpoch, r.id.CoordinatorEpoch, r.id.Commit
+	m.ProducerID = r.id.Producer
+	m.ProducerEpoch = r.id.ProducerEpoch
+	m.CoordinatorEpoch = r.id.CoordinatorEpoch
+	m.Committed = r.id.Commit
 	for batch := r.batch; len(batch) > 0; {
-		t, n := kmsg.WriteTxnMarkersRequestMarkerTopic{Topic: batch[0].tp.topic}, sameTopic(batch)
+		t := kmsg.WriteTxnMarkersRequestMarkerTopic{Topic: batch[0].tp.topic}
+		n := sameTopic(batch)
 		for i := range batch[:n] {
 			t.Partitions = append(t.Partitions, batch[i].tp.partition)
 		}
-		m.Topics, batch = append(m.Topics, t), batch[n:]
+		m.Topics = append(m.Topics, t)
+		batch = batch[n:]
 	}
 	return &kmsg.WriteTxnMarkersRequest{Version: s.markersVersion(), Markers: []kmsg.WriteTxnMarkersRequestMarker{m}}
 }

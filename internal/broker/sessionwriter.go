@@ -97,7 +97,8 @@ func (s *Session) fill(r *request) {
 	size := 0
 	waiting := s.order[:0]
 	for _, q := range s.order {
-		p, first := q.items[0], r.batch == nil
+		p := q.items[0]
+		first := r.batch == nil
 		switch {
 		case s.waitsForLagging(q), !first && (size+p.size() > s.cfg.MaxRequestBytes || !s.share(r.id, p.id)):
 			waiting = append(waiting, q)
@@ -107,10 +108,14 @@ func (s *Session) fill(r *request) {
 		default:
 			size += p.size()
 		}
-		r.batch, r.bytes = append(r.batch, p), r.bytes+p.size()
-		r.id, r.step = cmp.Or(r.id, p.id), cmp.Or(r.step, p.step)
-		q.items[0], q.passed = pending{}, 0
-		if q.items = q.items[1:]; len(q.items) > 0 {
+		r.batch = append(r.batch, p)
+		r.bytes += p.size()
+		r.id = cmp.Or(r.id, p.id)
+		r.step = cmp.Or(r.step, p.step)
+		q.items[0] = pending{}
+		q.passed = 0
+		q.items = q.items[1:]
+		if len(q.items) > 0 {
 			more = append(more, q)
 		} else {
 			delete(s.queues, q.tp)
@@ -146,7 +151,8 @@ func (s *Session) send(r *request) bool {
 		s.mu.Unlock()
 		return false
 	}
-	r.written, r.sentAt = true, time.Now()
+	r.written = true
+	r.sentAt = time.Now()
 	err := errors.Join(s.armLocked(), c.nc.SetWriteDeadline(r.sentAt.Add(s.cfg.RequestTimeout)))
 	s.mu.Unlock()
 

@@ -70,7 +70,7 @@ func TestTopicSettings(t *testing.T) {
 func TestOneInSyncReplica(t *testing.T) {
 	_, addr := brokertest.New(t)
 	a, ctx := newAdmin(t, addr), brokertest.Context(t)
-	if err := a.AlterConfig(ctx, kmsg.ConfigResourceTypeTopic, brokertest.Topic, map[string]*string{"min.insync.replicas": kmsg.StringPtr("2")}); err != nil {
+	if err := a.AlterConfig(ctx, kmsg.ConfigResourceTypeTopic, brokertest.Topic, map[string]*string{"min.insync.replicas": new("2")}); err != nil {
 		t.Fatal(err)
 	}
 	if changed, err := a.EnsureTopicConfig(ctx, brokertest.Topic, nil); err != nil || !changed {

@@ -26,7 +26,8 @@ func (a *Admin) shareOffsets(ctx context.Context, group string, topics []kmsg.Of
 	if err != nil {
 		return nil, err
 	}
-	starts, ends := make(map[string]map[int32]int64), make(map[string]map[int32]int64)
+	starts := make(map[string]map[int32]int64)
+	ends := make(map[string]map[int32]int64)
 	for _, t := range read {
 		var partitions []int32
 		for _, p := range t.Partitions {
@@ -50,7 +51,8 @@ func (a *Admin) shareOffsets(ctx context.Context, group string, topics []kmsg.Of
 		}
 		for _, p := range t.Partitions {
 			o := continueAt(p.StartOffset, p.Lag, starts[t.Topic][p.Partition], ends[t.Topic][p.Partition], reset)
-			o.Group, o.Partition = group, p.Partition
+			o.Group = group
+			o.Partition = p.Partition
 			out[t.Topic] = append(out[t.Topic], o)
 		}
 	}
@@ -97,7 +99,8 @@ func continueAt(start, lag, logStart, logEnd int64, reset string) GroupOffset {
 	case start >= 0:
 		o.Again = max(min(logEnd-start-max(lag, 0), logEnd-logStart), 0)
 	case reset == "latest": // records written from now on must be delivered
-		o.Offset, o.Guessed = logEnd, logStart < logEnd
+		o.Offset = logEnd
+		o.Guessed = logStart < logEnd
 	case reset != "earliest":
 		o.Guessed = logStart < logEnd
 	}

@@ -155,7 +155,9 @@ func replaceEmptyPolicy(client map[string]string) map[string]string {
 		return client
 	}
 	out := maps.Clone(client)
-	out[kafkaconfig.CleanupPolicy], out[kafkaconfig.RetentionMs], out[kafkaconfig.RetentionBytes] = "delete", "-1", "-1"
+	out[kafkaconfig.CleanupPolicy] = "delete"
+	out[kafkaconfig.RetentionMs] = "-1"
+	out[kafkaconfig.RetentionBytes] = "-1"
 	return out
 }
 

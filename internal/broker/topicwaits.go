@@ -72,7 +72,9 @@ func (t *topicWaits) add(w *topicWait) {
 	defer t.mu.Unlock()
 	if len(t.waiting) == 0 {
 		ctx, stop := context.WithCancel(context.Background())
-		t.waiting, t.wake, t.stop = make(map[*topicWait]struct{}), make(chan struct{}, 1), stop
+		t.waiting = make(map[*topicWait]struct{})
+		t.wake = make(chan struct{}, 1)
+		t.stop = stop
 		go t.poll(ctx, t.wake)
 	}
 	t.waiting[w] = struct{}{}
@@ -166,7 +168,8 @@ func (t *topicWaits) askMetadata(ctx context.Context, to queued, due []*topicWai
 		case endsWait(err):
 			t.finish(w, err)
 		case !w.untilGone && info.Ready && info.Partitions >= w.total:
-			w.info, w.isListed = info, true
+			w.info = info
+			w.isListed = true
 			listed = append(listed, w)
 		}
 	}

@@ -35,7 +35,8 @@ func (a *Admin) loggedTransactionalIDs(ctx context.Context, keep func(state stri
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if time.Since(l.readAt) > maxIdle { // it may be another broker by now
-		l.next, l.ids = make(map[int32]int64), make(map[string]TransactionalID)
+		l.next = make(map[int32]int64)
+		l.ids = make(map[string]TransactionalID)
 	}
 	if err := l.catchUp(ctx, a.logs, info.Partitions); err != nil {
 		l.readAt = time.Time{}
@@ -132,7 +133,8 @@ func (a *Admin) openProducersFromLog(ctx context.Context, topic string, partitio
 				return fmt.Errorf("%w: %w", ErrMalformed, err)
 			}
 			sender := b.Sender()
-			if id := sender.ID; b.IsControl() {
+			id := sender.ID
+			if b.IsControl() {
 				delete(open, id)
 			} else if _, known := open[id]; !known && b.IsTransactional() {
 				open[id] = Producer{Partition: n, ID: id, Epoch: sender.Epoch, LastSequence: -1, CoordinatorEpoch: -1, OpenFrom: b.BaseOffset()}

@@ -49,14 +49,16 @@ func (r *Reader) RangeWithTxnStatus(ctx context.Context, topic string, partition
 	if err != nil {
 		return nil, got.LogStartOffset, f, err
 	}
-	if f.Stable = got.LastStableOffset; f.Stable < 0 {
+	f.Stable = got.LastStableOffset
+	if f.Stable < 0 {
 		return nil, 0, f, fmt.Errorf("read %s/%d: %w: Fetch with read_committed names no stable offset", topic, partition, ErrUnsupported)
 	}
 	if len(got.RecordBatches) == 0 {
 		batches, start, err = r.Range(ctx, topic, partition, from, to, maxBytes)
 		return batches, start, f, err
 	}
-	f.Decided, f.Aborted = true, abortedBatches(got.RecordBatches, got.AbortedTransactions)
+	f.Decided = true
+	f.Aborted = abortedBatches(got.RecordBatches, got.AbortedTransactions)
 	return got.RecordBatches, got.LogStartOffset, f, nil
 }
 

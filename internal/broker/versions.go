@@ -57,7 +57,8 @@ type versions map[int16]kmsg.ApiVersionsResponseApiKey
 
 // pick returns the highest version of an API that both sides can use.
 func (v versions) pick(key kmsg.Key) (int16, error) {
-	lowest, highest := usable[key][0], usable[key][1]
+	lowest := usable[key][0]
+	highest := usable[key][1]
 	offered, ok := v[int16(key)]
 	if !ok {
 		return 0, fmt.Errorf("%w: %s", ErrUnsupported, key.Name())

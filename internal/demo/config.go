@@ -181,8 +181,10 @@ func (c *Config) node(i int, own demoPorts) demoNode {
 	n := demoNode{id: i + 1, admin: loopback(c.AdminPorts[i]), raft: loopback(own.Raft[i]), dir: dir,
 		config: config, log: filepath.Join(dir, "lockstep.log"), witness: i >= c.brokers()}
 	if !n.witness {
-		n.kafka, n.broker = loopback(c.KafkaPorts[i]), loopback(own.Broker[i])
-		n.brokerDir, n.brokerLog = filepath.Join(dir, "broker"), filepath.Join(dir, "broker.log")
+		n.kafka = loopback(c.KafkaPorts[i])
+		n.broker = loopback(own.Broker[i])
+		n.brokerDir = filepath.Join(dir, "broker")
+		n.brokerLog = filepath.Join(dir, "broker.log")
 	}
 	return n
 }

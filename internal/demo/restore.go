@@ -48,7 +48,8 @@ func DeleteAndRestore(ctx context.Context, demo *Config, restore RestoreFunc, ou
 }
 
 func showMistake(ctx context.Context, m demoMember, restore RestoreFunc, out io.Writer) error {
-	topic, client := "orders-"+time.Now().Format("150405.000"), admin.NewClient(nil) // each run has its own
+	topic := "orders-" + time.Now().Format("150405.000")
+	client := admin.NewClient(nil) // each run has its own
 	defer client.Close()
 	cl, err := kgo.NewClient(kgo.SeedBrokers(m.Kafka), kgo.AllowAutoTopicCreation(), kgo.MetadataMinAge(100*time.Millisecond))
 	if err != nil {
@@ -69,7 +70,9 @@ func showMistake(ctx context.Context, m demoMember, restore RestoreFunc, out io.
 	fmt.Fprintf(out, "deleting topic %s on all brokers, as if by mistake\n$ lockstep restore --topic %[1]s --yes\n", topic)
 	cl.PurgeTopicsFromClient(topic) // or it would create the topic again
 	req := kmsg.NewPtrDeleteTopicsRequest()
-	req.TimeoutMillis, req.TopicNames, req.Topics = 30_000, []string{topic}, []kmsg.DeleteTopicsRequestTopic{{Topic: &topic}}
+	req.TimeoutMillis = 30_000
+	req.TopicNames = []string{topic}
+	req.Topics = []kmsg.DeleteTopicsRequestTopic{{Topic: &topic}}
 	resp, err := req.RequestWith(ctx, cl)
 	for i := 0; err == nil && i < len(resp.Topics); i++ {
 		err = kerr.ErrorForCode(resp.Topics[i].ErrorCode)

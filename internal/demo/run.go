@@ -133,7 +133,8 @@ func (d *demo) start(ctx context.Context) error {
 	if d.control, err = openDemoControl(d.cfg.Dir); err != nil {
 		return err
 	}
-	d.brokers, d.nodeProcesses = make([]demoProcess, d.cfg.brokers()), make([]demoProcess, len(d.nodes))
+	d.brokers = make([]demoProcess, d.cfg.brokers())
+	d.nodeProcesses = make([]demoProcess, len(d.nodes))
 	for i := range d.brokers {
 		if err := d.startBroker(ctx, i); err != nil {
 			return err
@@ -197,7 +198,9 @@ func (d *demo) startNode(i int) error {
 	}
 	defer log.Close() // the child has its own descriptor
 	cmd := exec.Command(d.self, "serve", "--config", n.config)
-	cmd.Env, cmd.Stdout, cmd.Stderr = demoEnv(), log, log
+	cmd.Env = demoEnv()
+	cmd.Stdout = log
+	cmd.Stderr = log
 	p, err := child.Start(cmd)
 	if err != nil {
 		return fmt.Errorf("node %d: %w", n.id, err)

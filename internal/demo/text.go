@@ -32,11 +32,14 @@ func endOfLog(file string) string {
 func (d *demo) hints() {
 	// first and last are the nodes in the commands, so the victim is the third. With a witness,
 	// first is in all of them.
-	first, victim, last := d.nodes[0], 1, d.nodes[Nodes-1]
+	first := d.nodes[0]
+	victim := 1
+	last := d.nodes[Nodes-1]
 	if last.witness {
 		last = first
 	}
-	flags, KillLeader := []string(nil), []string{"demo", "kill-leader"}
+	flags := []string(nil)
+	KillLeader := []string{"demo", "kill-leader"}
 	if d.cfg.Dir != DefaultDir {
 		KillLeader = append(KillLeader, "--data-dir", d.cfg.Dir)
 	}

@@ -37,7 +37,8 @@ func (c *Config) awaitPorts(ctx context.Context, own demoPorts, out io.Writer) e
 		return err
 	}
 	fmt.Fprintf(out, "the demo in %s was killed: waiting until its processes have ended\n", c.Dir)
-	timeout, tick := time.After(nodeStopTimeout), time.Tick(demoAskEvery)
+	timeout := time.After(nodeStopTimeout)
+	tick := time.Tick(demoAskEvery)
 	for errors.Is(err, errPortTaken) {
 		select {
 		case <-tick:

@@ -195,13 +195,18 @@ func (a *address) closeAfterError(now time.Time, err error) {
 		a.link.close()
 	}
 
-	a.link, a.linkError = nil, err.Error()
+	a.link = nil
+	a.linkError = err.Error()
 	a.enterPhase(free, now, slowRetryInterval)
 }
 
 func (a *address) enterPhase(p phase, now time.Time, delay time.Duration) {
-	a.phase, a.phaseStart, a.nextStepAt = p, now, now.Add(delay)
-	a.probesSent, a.nextHolderAnnounced, a.staleConns = 0, false, staleConnections{}
+	a.phase = p
+	a.phaseStart = now
+	a.nextStepAt = now.Add(delay)
+	a.probesSent = 0
+	a.nextHolderAnnounced = false
+	a.staleConns = staleConnections{}
 }
 
 func (a *address) stepFree(now time.Time, wanted, takeBack bool) {
@@ -227,7 +232,9 @@ func (a *address) stepFree(now time.Time, wanted, takeBack bool) {
 
 func (a *address) take(now time.Time) {
 	a.enterPhase(held, now, 0)
-	a.conflict, a.lastOccupant, a.staleConns.acceptsList = conflict{}, "", true
+	a.conflict = conflict{}
+	a.lastOccupant = ""
+	a.staleConns.acceptsList = true
 	if a.renew(now) {
 		a.log.Info("took a floating address")
 	}
@@ -259,7 +266,8 @@ func (a *address) renew(now time.Time) bool {
 		a.closeAfterError(now, err)
 		return false
 	}
-	a.renewedAt, a.nextStepAt = now, now.Add(renewInterval)
+	a.renewedAt = now
+	a.nextStepAt = now.Add(renewInterval)
 
 	// Errors are ignored, because the announcement and the probe are both repeated.
 	if now.Sub(a.phaseStart) < announceInterval || now.Sub(a.announcedAt) >= announceInterval {
@@ -293,7 +301,8 @@ func (a *address) handleClaim(now time.Time, mac net.HardwareAddr) {
 	if a.conflict.mac == nil {
 		a.conflict.firstAt = now
 	}
-	a.conflict.mac, a.conflict.lastAt = mac, now
+	a.conflict.mac = mac
+	a.conflict.lastAt = now
 
 	switch {
 	case a.phase == releasing && !a.nextHolderAnnounced:

@@ -226,7 +226,8 @@ func (c *connTracker) pollPeer(ctx context.Context, peers peercall.Caller, peer 
 		pause := requestInterval
 		if err == nil {
 			c.applyUpdate(peer, u)
-			peerVersion, pause = u.Version, pollPause
+			peerVersion = u.Version
+			pause = pollPause
 		}
 		if !watch.Pause(ctx, pause) {
 			return

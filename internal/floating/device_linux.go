@@ -36,7 +36,8 @@ func findDevice(addr netip.Addr) (device netlink.Link, subnet netip.Prefix, pres
 		case p.Addr() == addr:
 			present = true
 		case p.Contains(addr) && p.Bits() > subnet.Bits():
-			subnet, index = p.Masked(), a.LinkIndex
+			subnet = p.Masked()
+			index = a.LinkIndex
 		}
 	}
 
@@ -112,7 +113,7 @@ func removeHelperAddress(addr netip.Addr) error {
 			continue
 		}
 
-		device := &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: a.LinkIndex}}
+		device := &netlink.Device{Index: a.LinkIndex}
 		err := netlink.AddrDel(device, &netlink.Addr{IPNet: a.IPNet, Label: a.Label})
 		if err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) { // it may have expired meanwhile
 			return explainPermissionError(fmt.Errorf("remove the address: %w", err), "CAP_NET_ADMIN")

@@ -82,7 +82,8 @@ func (h *Helper) Run(ctx context.Context) {
 	serving, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 
-	nodes, requests := make(chan net.Conn), make(chan helperRequest)
+	nodes := make(chan net.Conn)
+	requests := make(chan helperRequest)
 	workers.Go(func() { h.accept(serving, nodes) })
 	defer h.listener.Close()
 	defer h.shutDown()
@@ -108,7 +109,8 @@ func (h *Helper) Run(ctx context.Context) {
 		}
 
 		now := time.Now()
-		h.requestAge, last = h.requestAge+min(now.Sub(last), requestInterval), now
+		h.requestAge = h.requestAge + min(now.Sub(last), requestInterval)
+		last = now
 		timer.Reset(time.Until(h.step(now)))
 		h.sendStatus()
 		h.OnProgress()
@@ -157,7 +159,9 @@ func (h *Helper) setNodeConn(conn net.Conn) {
 }
 
 func (h *Helper) applyRequest(req helperRequest) {
-	h.request, h.requestAge, h.lastStatus = req, 0, nil
+	h.request = req
+	h.requestAge = 0
+	h.lastStatus = nil
 	for _, a := range h.addresses {
 		a.scheduleReset(time.Now(), req.StaleConns)
 		if occupant, replaced := req.Occupants[a.addr]; replaced {

@@ -23,7 +23,8 @@ func chooseStandIn(a configs.FloatingAddress, reports map[int32]*announce.Floati
 			continue
 		}
 		if best == 0 || entry.Held && !bestHolds || entry.Held == bestHolds && distance(id) < distance(best) {
-			best, bestHolds = id, entry.Held
+			best = id
+			bestHolds = entry.Held
 		}
 	}
 	return best
@@ -52,7 +53,8 @@ func (k *Keeper) markForeignOccupants(status helperStatus, reports map[int32]*an
 		k.memberMACs.record(id, r.HardwareAddrs)
 	}
 
-	marked, occupants = make(helperStatus), make(map[netip.Addr]string)
+	marked = make(helperStatus)
+	occupants = make(map[netip.Addr]string)
 	for _, a := range k.addresses {
 		s, known := status[a.Address]
 		if !known {

@@ -134,7 +134,8 @@ func (k *Keeper) runHelperSession(ctx context.Context) (responded bool, _ error)
 	}
 
 	ctx, cancel := context.WithCancel(ctx)
-	responses, ended := make(chan helperStatus), make(chan struct{})
+	responses := make(chan helperStatus)
+	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		receive(ctx, conn, responses)
@@ -149,20 +150,24 @@ func (k *Keeper) runHelperSession(ctx context.Context) (responded bool, _ error)
 	defer tick.Stop()
 	var status helperStatus // nil until the helper has responded
 	var last helperRequest
-	for unanswered, due := 0, true; time.Duration(unanswered)*requestInterval < responseTimeout; {
+	unanswered := 0
+	due := true
+	for time.Duration(unanswered)*requestInterval < responseTimeout {
 		_, changed := k.cluster.Changed()
 		if req := k.nextRequest(status); due || req.StaleConns != nil || !slices.Equal(req.WantedAddrs, last.WantedAddrs) {
 			if err := send(conn, req); err != nil {
 				return status != nil, err
 			}
-			last, due = req, false
+			last = req
+			due = false
 		}
 
 		select {
 		case status = <-responses:
 			unanswered = 0
 		case <-tick.C:
-			unanswered, due = unanswered+1, true
+			unanswered++
+			due = true
 		case <-changed:
 		case <-ended:
 			return status != nil, errors.New("the helper closed the connection")
@@ -212,12 +217,14 @@ func (k *Keeper) publishAndPlan(status helperStatus, helperErr error) (req helpe
 
 	// A node without a majority may be the one that is cut off. It keeps its own address, and takes no other.
 	alive := slices.ContainsFunc(v.Nodes, func(n proxy.Node) bool { return n.ID == k.self && n.Alive })
-	serves, hasQuorum := alive || k.cluster.BrokerServes(), v.Contact != proxy.CutOff
+	serves := alive || k.cluster.BrokerServes()
+	hasQuorum := v.Contact != proxy.CutOff
 	report := k.buildReport(status, helperErr == nil && serves && hasQuorum)
 
 	var findings []finding.Finding
 	for _, a := range k.addresses {
-		s, elsewhere := status[a.Address], heldElsewhere(a, reports, k.self)
+		s := status[a.Address]
+		elsewhere := heldElsewhere(a, reports, k.self)
 		var wanted bool
 		if a.Node == k.self {
 			delete(reports, k.self)

@@ -122,7 +122,9 @@ func (l *kernelLink) check() error {
 	if err != nil {
 		return err
 	}
-	if was, now := l.device.Attrs(), device.Attrs(); now.Index != was.Index || !bytes.Equal(now.HardwareAddr, was.HardwareAddr) {
+	was := l.device.Attrs()
+	now := device.Attrs()
+	if now.Index != was.Index || !bytes.Equal(now.HardwareAddr, was.HardwareAddr) {
 		return fmt.Errorf("the interface %s has changed", was.Name)
 	}
 	return nil

@@ -27,12 +27,16 @@ func conntrackSYN(c connection) []byte {
 
 // emptySegment returns a TCP segment without data, from the connection's server to its client.
 func emptySegment(c connection, flags byte) []byte {
-	const size, window = 20, 1024
+	const (
+		size   = 20
+		window = 1024
+	)
 
 	segment := make([]byte, size)
 	binary.BigEndian.PutUint16(segment, c.Server.Port())
 	binary.BigEndian.PutUint16(segment[2:], c.Client.Port())
-	segment[12], segment[13] = size/4<<4, flags
+	segment[12] = size / 4 << 4
+	segment[13] = flags
 	binary.BigEndian.PutUint16(segment[14:], window)
 
 	// The pseudo-headers of IPv4 and IPv6 have the same sum.

@@ -38,7 +38,9 @@ type safeguards struct {
 }
 
 func (n *Node) newSafeguards() (s *safeguards, err error) {
-	cfg, self, m := n.cfg, n.cfg.Node.ID, n.parts.Monitor
+	cfg := n.cfg
+	self := n.cfg.Node.ID
+	m := n.parts.Monitor
 	s = &safeguards{n: n, live: &backup.Live{Self: self, ClusterID: cfg.Cluster.ID, Node: n.raft, Monitor: m, Views: n.parts.Publisher, Requests: n.parts.Requests,
 		Defaults: n.topicDefaults, ReadStretch: n.readStretch, SharePartitions: n.parts.SharePartitions, Excludes: cfg.Backup.Excludes}}
 	s.saved = n.newSavedRecords()
@@ -98,7 +100,9 @@ func (n *Node) awaitRoom(ctx context.Context, bytes int64, show func(why string)
 // announce adds the disk, restore and backup reports to the status that the node broadcasts to its peers.
 func (s *safeguards) announce(a *announce.Announcement) {
 	s.saved.announce(a)
-	if a.Disk, a.Restore = s.disk.Report(), s.Report(); s.uploader != nil {
+	a.Disk = s.disk.Report()
+	a.Restore = s.Report()
+	if s.uploader != nil {
 		a.Backup = new(s.uploader.Report())
 	}
 }

@@ -53,7 +53,8 @@ func UpstreamTLS(b configs.Broker, addr string) (*tls.Config, error) {
 		return nil, nil
 	}
 	if !b.ClientsMustLogIn() {
-		b.SSL.CertFile, b.SSL.KeyFile = "", ""
+		b.SSL.CertFile = ""
+		b.SSL.KeyFile = ""
 	}
 	return BrokerTLS(b.SSL, addr)
 }

@@ -158,7 +158,7 @@ func (c certificates) certified(b configs.Broker) (func(*x509.Certificate) (stri
 	if !cc.Enabled() {
 		return nil, nil
 	}
-	ca, err := c.load(section, configs.SSL{TLS: configs.TLS{CertFile: cc.CACertFile, KeyFile: cc.CAKeyFile}})
+	ca, err := c.load(section, configs.SSL{CertFile: cc.CACertFile, KeyFile: cc.CAKeyFile})
 	if err != nil {
 		return nil, err
 	}

@@ -143,7 +143,8 @@ func controllerConfig(cfg configs.Config, broker func() announce.BrokerReport, l
 func (n *Node) announce(a *announce.Announcement) {
 	n.safe.announce(a)
 	n.announceAllowed(a)
-	a.Segments, a.Ports = n.segmentsReport(), ports(&n.cfg)
+	a.Segments = n.segmentsReport()
+	a.Ports = ports(&n.cfg)
 	a.Traffic.Served, a.Traffic.Awaited = n.proxy.Traffic()
 	a.Exchange = new(n.departures.exchange.Running())
 	if n.ports.floating != nil {
@@ -167,7 +168,9 @@ func ports(cfg *configs.Config) announce.Ports {
 }
 
 func (n *Node) partsConfig() parts.Config {
-	cfg, self, groups := n.cfg, n.cfg.Node.ID, uint32(n.cfg.Raft.Groups)
+	cfg := n.cfg
+	self := n.cfg.Node.ID
+	groups := uint32(n.cfg.Raft.Groups)
 	control := controllerConfig(cfg, n.broker.Report, n.log)
 	control.BrokerTopics = n.broker.countTopics
 	return parts.Config{

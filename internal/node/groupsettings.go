@@ -13,7 +13,8 @@ import (
 func (n *Node) coordinatorSettings() coordinator.Settings {
 	s := groupSettings(n.topics.State().Own, int(n.cfg.Raft.MaxEntryBytes))
 	s.InitialDelay = n.parts.Adopter.InitialRebalanceDelay(s.InitialDelay, time.Now())
-	s.BrokerSettings, s.MaxAssignedPartitions = n.topics.State().Merged, n.cfg.AssignedPartitions()
+	s.BrokerSettings = n.topics.State().Merged
+	s.MaxAssignedPartitions = n.cfg.AssignedPartitions()
 	return s
 }
 

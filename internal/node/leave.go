@@ -84,7 +84,8 @@ func (l *leaver) KeepBroker(ctx context.Context) adopt.LeaveReport {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	n, state := l.node, l.stage.State()
+	n := l.node
+	state := l.stage.State()
 	if state.Stage != leaving.Closed || state.Kept != n.cfg.Node.ID {
 		return adopt.LeaveReport{Error: "the node is not closed to clients: run lockstep leave --keep-this-broker"}
 	}

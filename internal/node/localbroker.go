@@ -300,7 +300,8 @@ func (b *localBroker) MayAuthorize(peers func() (with, without bool)) bool {
 	}
 	with, without := peers()
 	if own := b.auth.authorizer.Get().Has; own != nil {
-		with, without = with || *own, without || b.auth.noAuthorizer.Load()
+		with = with || *own
+		without = without || b.auth.noAuthorizer.Load()
 	}
 	return with || !without
 }
@@ -330,7 +331,8 @@ func (b *localBroker) Report() announce.BrokerReport {
 		AuthorizerSettings: b.auth.settings.Get(), MetadataVersion: b.features.metadata.Get(), ApacheKafka: b.features.isKafka.Load()}
 	if known := b.profile.Get(); known != nil {
 		p := *known
-		p.Limitations, p.Transactions = b.limitations.Get(), b.transactions.found.Get()
+		p.Limitations = b.limitations.Get()
+		p.Transactions = b.transactions.found.Get()
 		r.Profile = &p
 	}
 	return b.withAddedProtections(r)
@@ -344,7 +346,9 @@ func offeredByAll(brokers [][][3]int16) []kmsg.ApiVersionsResponseApiKey {
 	}
 	out := make([]kmsg.ApiVersionsResponseApiKey, len(brokers[0]))
 	for i, api := range brokers[0] {
-		out[i].ApiKey, out[i].MinVersion, out[i].MaxVersion = api[0], api[1], api[2]
+		out[i].ApiKey = api[0]
+		out[i].MinVersion = api[1]
+		out[i].MaxVersion = api[2]
 	}
 
 	for _, apis := range brokers[1:] {
@@ -357,7 +361,8 @@ func offeredByAll(brokers [][][3]int16) []kmsg.ApiVersionsResponseApiKey {
 			if next < 0 {
 				k.MaxVersion = -1
 			} else {
-				k.MinVersion, k.MaxVersion = max(k.MinVersion, apis[next][1]), min(k.MaxVersion, apis[next][2])
+				k.MinVersion = max(k.MinVersion, apis[next][1])
+				k.MaxVersion = min(k.MaxVersion, apis[next][2])
 			}
 			next++
 		}

@@ -79,7 +79,8 @@ type clientPorts struct {
 
 // newNode creates the parts of a node.
 func newNode(c core) (Process, error) {
-	cfg, log := c.cfg, c.log
+	cfg := c.cfg
+	log := c.log
 	n := &Node{core: c}
 	n.ports.writes = firstwrite.NewGuard(cfg.DataDir)
 	n.throttle = throttle.New()
@@ -114,7 +115,8 @@ func newNode(c core) (Process, error) {
 
 // build creates the components that need the broker's clients and Raft.
 func (n *Node) build() (err error) {
-	cfg, log := n.cfg, n.log
+	cfg := n.cfg
+	log := n.log
 	n.departures.decisions = decisions.NewWriter(decidingNode{keptNode{n}}, n.broker.cfg, log.Named("broker"))
 	n.raft.Catalog().OnDecisions(n.departures.decisions.NoteCommits)
 	if err := n.buildReplicas(); err != nil {
@@ -145,13 +147,17 @@ func (n *Node) build() (err error) {
 
 func (n *Node) newProxy() (*server.Server, error) {
 	cfg := proxyConfig(n.cfg, n.log, n.parts.Knowledge(), n.broker)
-	cfg.BrokerAuthorizes, cfg.HostRules = n.ports.gate.Authorizes, n.ports.gate.HostRules
+	cfg.BrokerAuthorizes = n.ports.gate.Authorizes
+	cfg.HostRules = n.ports.gate.HostRules
 	cfg.Admission.Refusals = []server.Refusal{n.ports.gate.Refuses, n.broker.auth.protections.Refuses}
 	cfg.Admission.ACLsChanged = n.access.ACLsChanged
-	cfg.Admission.Closed, cfg.Admission.BeforeChange = n.stage.RefusesClients, n.ports.writes.BeforeChange
+	cfg.Admission.Closed = n.stage.RefusesClients
+	cfg.Admission.BeforeChange = n.ports.writes.BeforeChange
 	cfg.Admission.LocalBroker = n.broker.forListings(n.cfg.Broker.AuthorizerHasACLs)
-	cfg.Quotas, cfg.Admission.OutdatedUsers = n.access.Quotas, n.access.OutdatedUsers
-	cfg.Transactions, cfg.Admission.AwaitOpening = n.parts.Transactions, n.parts.Adopter.AwaitTakeOver
+	cfg.Quotas = n.access.Quotas
+	cfg.Admission.OutdatedUsers = n.access.OutdatedUsers
+	cfg.Transactions = n.parts.Transactions
+	cfg.Admission.AwaitOpening = n.parts.Adopter.AwaitTakeOver
 	cfg.Brokers = brokerSettings{n.topics, n.replicas.topics, fixedSettings(n.cfg), n.broker.auth.protections}
 	var err error
 	if cfg.UpstreamTLS, err = UpstreamTLS(n.cfg.Broker, cfg.Upstream); err != nil {
@@ -203,7 +209,8 @@ func (n *Node) newAdmin() (*adminPort, error) {
 	cfg.Differences = func() []topicdefaults.Difference { return n.topics.State().Differences() }
 	cfg.Metrics = append(append(cfg.Metrics, n.parts.Requests.Metrics()...), n.parts.Divergence, n.proxy, n.parts.Transactions, n.parts.SharePartitions, n.parts.StateSize,
 		n.broker.network.Metric())
-	if cfg.Backups = n.safe; n.safe.uploader != nil {
+	cfg.Backups = n.safe
+	if n.safe.uploader != nil {
 		cfg.Metrics = append(cfg.Metrics, n.safe.uploader)
 	}
 	return newAdminPort(cfg, n.parts, n.inventoryConfig(), n.broker), nil
@@ -264,7 +271,10 @@ func (n *Node) recovery() announce.RecoveryReport {
 func logReport(raft *raftnode.Node) (l announce.LogReport) {
 	for _, g := range raft.Groups() {
 		s := g.LogStatus()
-		l.Bytes, l.Retained, l.Limit, l.Disk = l.Bytes+s.LogBytes, l.Retained+s.RetainedBytes, l.Limit+s.LimitBytes, l.Disk+s.DiskBytes
+		l.Bytes += s.LogBytes
+		l.Retained += s.RetainedBytes
+		l.Limit += s.LimitBytes
+		l.Disk += s.DiskBytes
 		if s.Throttled {
 			l.Throttled = append(l.Throttled, g.ID)
 		}

@@ -28,5 +28,6 @@ func fitConnections(limits *server.Limits, cfg configs.Config, files uint64, log
 
 	log.Info("the limit of open files allows fewer clients than limits.max_connections", "open-files", files, "connections", fit,
 		"open-files-needed", cfg.FilesNeeded())
-	limits.MaxConnections, limits.OpenFiles = fit, files
+	limits.MaxConnections = fit
+	limits.OpenFiles = files
 }

@@ -29,7 +29,9 @@ func (b *localBroker) withAddedProtections(r announce.BrokerReport) announce.Bro
 		if r.Up {
 			r.Since = s.RefusesSince
 		}
-		r.Up, r.Fault, r.Error = false, finding.ProtectionAdded, advice.Defuse(s.Added.String())
+		r.Up = false
+		r.Fault = finding.ProtectionAdded
+		r.Error = advice.Defuse(s.Added.String())
 	}
 	return r
 }

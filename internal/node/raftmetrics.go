@@ -20,7 +20,8 @@ var raftMetrics = sync.OnceValues(func() (prometheus.Collector, error) {
 	}
 	sink := &bufferedSink{PrometheusSink: inner}
 	cfg := gometrics.DefaultConfig("")
-	cfg.EnableHostname, cfg.EnableRuntimeMetrics = false, false // Go's own collector has them
+	cfg.EnableHostname = false
+	cfg.EnableRuntimeMetrics = false // Go's own collector has them
 	if _, err := gometrics.NewGlobal(cfg, sink); err != nil {
 		return nil, fmt.Errorf("raft's metrics: %w", err)
 	}

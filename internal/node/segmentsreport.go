@@ -16,7 +16,8 @@ func (n *Node) segmentsReport() *announce.SegmentsReport {
 		return r
 	}
 
-	copies, limit := n.replicas.fetcher.Progress().Work, int64(n.cfg.Recovery.CopyBytesPerSecond)
+	copies := n.replicas.fetcher.Progress().Work
+	limit := int64(n.cfg.Recovery.CopyBytesPerSecond)
 	r.ProduceSeconds = copies.Time(false, limit).Seconds() + n.safe.SecondsLeft(false)
 	r.SegmentsSeconds = copies.Time(true, limit).Seconds() + n.safe.SecondsLeft(true)
 	return r

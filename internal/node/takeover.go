@@ -26,7 +26,8 @@ func (b scannedBroker) Batches(ctx context.Context, topic string, partition int3
 func (n *Node) connectParts(cfg parts.Config) {
 	prescan := foreigntopics.NewPrescan(n.broker.space)
 	own := foreigntopics.New(n.cfg.Node.ID, n.replicas.topics, scannedBroker{n.broker}).Continuing(prescan)
-	cfg.Adopter.TakeOver, cfg.Adopter.HandBackSettings = n.takeOver(own, prescan), n.handBackSettings
+	cfg.Adopter.TakeOver = n.takeOver(own, prescan)
+	cfg.Adopter.HandBackSettings = n.handBackSettings
 	cfg.Adopter.Tables = n.broker.Admin
 	cfg.Adopter.Defaults = keptNode{n}.Defaults
 	cfg.Adopter.NeedsLogDir = func() (int, int) { return n.replicas.topics.WithFillers(), n.replicas.segments.LoadedFolders() }

@@ -82,7 +82,9 @@ func (n *Node) topicFindings() []finding.Finding { return n.topics.Findings() }
 
 // exchangeDefaults creates a topicdefaults.Defaults, and connects it to its peers on the other nodes.
 func exchangeDefaults(create func(topicdefaults.Config) *topicdefaults.Defaults, n *raftnode.Node, log hclog.Logger, cfg topicdefaults.Config) *topicdefaults.Defaults {
-	cfg.Nodes, cfg.Witness, cfg.Logger = n.Peers, n.Witness, log.Named("settings")
+	cfg.Nodes = n.Peers
+	cfg.Witness = n.Witness
+	cfg.Logger = log.Named("settings")
 	cfg.Call = func(ctx context.Context, node int32, payload []byte) ([]byte, error) {
 		return n.Call(ctx, node, transport.MethodTopicDefaults, payload)
 	}

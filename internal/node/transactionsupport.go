@@ -42,7 +42,8 @@ func (b *localBroker) watchTransactions(ctx context.Context) {
 		changed := b.health.Changed()
 		var retry <-chan time.Time
 		if b.health.State().Up && b.examineTransactions(ctx) {
-			retry, pause = time.After(pause), min(2*pause, maxTransactionsPause)
+			retry = time.After(pause)
+			pause = min(2*pause, maxTransactionsPause)
 		} else {
 			pause = minTransactionsPause
 		}

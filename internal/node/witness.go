@@ -44,7 +44,9 @@ func newWitness(c core) (Process, error) {
 
 // partsConfig configures all components, because a witness may briefly lead any Raft group.
 func (w *witness) partsConfig() parts.Config {
-	cfg, self, largest := w.cfg, w.cfg.Node.ID, int(w.cfg.Raft.MaxEntryBytes)
+	cfg := w.cfg
+	self := w.cfg.Node.ID
+	largest := int(w.cfg.Raft.MaxEntryBytes)
 	noBroker := func() announce.BrokerReport { return announce.BrokerReport{Witness: true} }
 	return parts.Config{
 		StateLimits: statesize.Limits{Memory: cfg.StateBytes()},

@@ -53,7 +53,9 @@ func (rq *Requests) compareAccess(ctx context.Context, id int32) error {
 	case len(response) != 8:
 		return fmt.Errorf("node %d responds with %d bytes in place of a revision", id, len(response))
 	}
-	if theirs, own := binary.BigEndian.Uint64(response), rq.accessRevision(); own < theirs {
+	theirs := binary.BigEndian.Uint64(response)
+	own := rq.accessRevision()
+	if own < theirs {
 		return fmt.Errorf("node %d has revision %d of ACLs, quotas and users, and this node has %d", id, theirs, own)
 	}
 	return nil

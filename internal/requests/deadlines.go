@@ -35,7 +35,8 @@ func (d *deadlines) add(a *pendingAppend, deadline time.Time) {
 	if s == nil {
 		s = d.newStep(number)
 	}
-	a.step, a.place = s, len(s.appends)
+	a.step = s
+	a.place = len(s.appends)
 	s.appends = append(s.appends, a)
 	s.open++
 }

@@ -75,7 +75,8 @@ func (c forClients) ShareHeartbeat(req *kmsg.ShareGroupHeartbeatRequest, from pr
 func (c forClients) StreamsHeartbeat(req *kmsg.StreamsGroupHeartbeatRequest, from proxy.Sender) (resp *kmsg.StreamsGroupHeartbeatResponse, missing []kmsg.CreateTopicsRequestTopic) {
 	done := make(chan struct{})
 	c.Coordinator.StreamsHeartbeat(req, coordinator.Client(from), func(r *kmsg.StreamsGroupHeartbeatResponse, topics []kmsg.CreateTopicsRequestTopic) {
-		resp, missing = r, topics
+		resp = r
+		missing = topics
 		close(done)
 	})
 	<-done // the coordinator also responds when it ends

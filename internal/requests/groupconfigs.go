@@ -31,6 +31,6 @@ func (rq *Requests) AlterGroupConfig(ctx context.Context, group string, set map[
 		return proxy.Errorf(kerr.PolicyViolation, "the cluster has no room for the configs of another group: delete unused groups and their configs")
 	}
 	_, err := rq.Submit(ctx, fsm.CatalogGroup, fsm.KindAlterGroupConfig,
-		consumers.AlterConfig{GroupConfig: consumers.GroupConfig{Group: []byte(group), Set: set}, Deleted: deleted})
+		consumers.AlterConfig{Group: []byte(group), Set: set, Deleted: deleted})
 	return err
 }

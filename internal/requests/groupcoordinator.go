@@ -64,7 +64,8 @@ func (rq *Requests) manageGroups(ctx context.Context) {
 		_, changed := g.CatalogChanged().Changed()
 		var raised <-chan struct{}
 		if rq.node.FeatureLevel() < fsm.MinServingLevel {
-			leading, raised = nil, changed
+			leading = nil
+			raised = changed
 		}
 		rq.keepOffsetsLog(g, leading)
 		var again <-chan time.Time

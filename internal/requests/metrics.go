@@ -29,9 +29,11 @@ func (rq *Requests) noteAcknowledged(appends []*pendingAppend) {
 	if rq.cfg.Acknowledged == nil || len(appends) == 0 {
 		return
 	}
-	bytes, records := 0, int64(0)
+	bytes := 0
+	records := int64(0)
 	for _, a := range appends {
-		bytes, records = bytes+len(a.Part.Batch), records+int64(a.Part.Batch.Count())
+		bytes += len(a.Part.Batch)
+		records = records + int64(a.Part.Batch.Count())
 	}
 	rq.cfg.Acknowledged(time.Since(appends[0].Proposed), len(appends), throttle.Cost(bytes, records))
 }

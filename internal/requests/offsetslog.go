@@ -33,7 +33,8 @@ func (rq *Requests) OffsetsLog() proxy.OffsetsLog {
 // keepOffsetsLog keeps one emulated __consumer_offsets log per leadership, and none on a follower. The log survives a coordinator
 // restart, because its offsets must not repeat within a Raft term.
 func (rq *Requests) keepOffsetsLog(g *raftnode.Group, leading *raftnode.Leadership) {
-	if now := rq.coordinator.offsets.Load(); leading == nil {
+	now := rq.coordinator.offsets.Load()
+	if leading == nil {
 		rq.coordinator.offsets.Store(nil)
 	} else if now == nil || now.Term != leading.Term {
 		rq.coordinator.offsets.Store(offsetslog.New(leading.Term, &groupsLog{rq, g, leading.Term}))

@@ -53,7 +53,8 @@ const markingFor = 250 * time.Millisecond
 
 func (ga *groupAppends) marksCertain(now time.Time) bool {
 	m := ga.marking.Load()
-	if rq := ga.requests; m == nil || now.After(m.until) {
+	rq := ga.requests
+	if m == nil || now.After(m.until) {
 		m = &marking{rq.cfg.AcknowledgeAtCommit && rq.hasMinLevel() && rq.view.MayPromise(ga.group), now.Add(markingFor)}
 		ga.marking.Store(m)
 	}
@@ -168,7 +169,8 @@ func outcomeTimeout(idempotent bool, left time.Duration) time.Duration {
 
 // Failed implements proposer.Sink.
 func (ga *groupAppends) Failed(b *proposer.Batch, err error) {
-	switch a := b.Owner.(*pendingAppend); {
+	a := b.Owner.(*pendingAppend)
+	switch {
 	case errors.Is(err, proposer.ErrNotLeader), errors.Is(err, proposer.ErrStopped):
 		a.fail(kerr.NotLeaderForPartition.Code, "")
 	default:
@@ -179,7 +181,8 @@ func (ga *groupAppends) Failed(b *proposer.Batch, err error) {
 // Committed implements proposer.Sink. The batches that the command appended wait for the broker together. A duplicate waits
 // separately, because its records are at the original's offsets.
 func (ga *groupAppends) Committed(batches []*proposer.Batch, r *fsm.Result, stored func()) {
-	now, appended := time.Now(), make([]*pendingAppend, 0, len(batches))
+	now := time.Now()
+	appended := make([]*pendingAppend, 0, len(batches))
 	for _, b := range batches {
 		a := b.Owner.(*pendingAppend)
 		if b.Result.Verdict == fsm.Rejected {

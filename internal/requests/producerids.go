@@ -39,7 +39,8 @@ func (rq *Requests) ProducerID(ctx context.Context) (int64, error) {
 		if err != nil {
 			return 0, err
 		}
-		rq.producerIDs.next, rq.producerIDs.end = first, first+producerBlock
+		rq.producerIDs.next = first
+		rq.producerIDs.end = first + producerBlock
 		rq.producerIDs.reserved = time.Now()
 	}
 	id := rq.producerIDs.next

@@ -12,7 +12,8 @@ import (
 // Refused implements proxy.Producer. It writes a Raft entry only if the partition has no batch of this producer yet.
 func (rq *Requests) Refused(b proxy.RefusedBatch, deadline time.Time, done func(noted bool)) {
 	tp := fsm.TP{Topic: b.Partition.Topic, Partition: b.Partition.Partition}
-	g, first := rq.view.GroupOf(tp.Topic, tp.Partition), false
+	g := rq.view.GroupOf(tp.Topic, tp.Partition)
+	first := false
 	if g != nil {
 		g.Read(func(s *fsm.Group) { first = s.Partitions[tp] == nil || s.Partitions[tp].AwaitsFirstBatch(b.Producer) })
 	}

@@ -65,7 +65,8 @@ func (rq *Requests) UpToDate(ctx context.Context) error {
 // awaitTopic waits until ok accepts the published view, or the topic is deleted. The view may predate the topic, so a topic
 // counts as deleted only if the local catalog had it and then dropped it.
 func (rq *Requests) awaitTopic(ctx context.Context, id uint64, ok func(*clientview.Published) bool) error {
-	seen, gone := false, false
+	seen := false
+	gone := false
 	err := rq.awaitView(ctx, func(s *clientview.Published) bool {
 		rq.node.Catalog().Read(func(g *fsm.Group) {
 			t := g.Catalog.Topics[id]
@@ -100,7 +101,8 @@ func (rq *Requests) CreateTopic(ctx context.Context, spec proxy.TopicSpec) error
 
 // DeleteTopic implements proxy.Cluster.
 func (rq *Requests) DeleteTopic(ctx context.Context, topic *proxy.Topic) error {
-	id, name := topic.ID, topic.Name
+	id := topic.ID
+	name := topic.Name
 	if err := rq.submitDeletion(ctx, id, func() error { return nil }); err != nil {
 		return err
 	}
@@ -195,7 +197,8 @@ func (rq *Requests) TopicHere(ctx context.Context, topic *proxy.Topic) {
 func (rq *Requests) awaitOpened(ctx context.Context, tp fsm.TP) {
 	g := rq.view.GroupOf(tp.Topic, tp.Partition)
 	for g != nil && slices.Contains(g.Voters(), rq.cfg.Self) {
-		applied, opened := g.Log().Applied().Get(), false
+		applied := g.Log().Applied().Get()
+		opened := false
 		g.Read(func(s *fsm.Group) { opened = s.Partitions[tp] != nil })
 		if opened {
 			return

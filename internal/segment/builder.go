@@ -64,14 +64,15 @@ type Builder struct {
 
 // NewBuilder begins the first segment of a log.
 func NewBuilder(base int64, limits Limits) *Builder {
-	return &Builder{Extent: Extent{Base: base, End: base}, limits: limits, producers: newProducers(),
+	return &Builder{Base: base, End: base, limits: limits, producers: newProducers(),
 		state: indexState{FirstTimestamp: -1, MaxTimestamp: -1}}
 }
 
 // Next begins the following segment, which inherits the producer state. Do not use b afterwards.
 func (b *Builder) Next(base int64) *Builder {
 	next := NewBuilder(base, b.limits)
-	next.producers, next.state.EarlierSegments = b.producers, b.state.EarlierSegments+1
+	next.producers = b.producers
+	next.state.EarlierSegments = b.state.EarlierSegments + 1
 	return next
 }
 
@@ -123,7 +124,8 @@ func (b *Builder) Add(header kafkawire.Batch, body []byte) error {
 
 	last := LastOffset(header)
 	if header.MaxTimestamp() > b.state.MaxTimestamp {
-		b.state.MaxTimestamp, b.state.MaxTimestampOffset = header.MaxTimestamp(), last
+		b.state.MaxTimestamp = header.MaxTimestamp()
+		b.state.MaxTimestampOffset = last
 	}
 	if b.state.FirstTimestamp < 0 && !header.MayBeFiller() {
 		b.state.FirstTimestamp = header.MaxTimestamp()
@@ -136,7 +138,8 @@ func (b *Builder) Add(header kafkawire.Batch, body []byte) error {
 		b.state.IndexedPosition = b.Size
 	}
 
-	b.End, b.LastPosition = last+1, b.Size
+	b.End = last + 1
+	b.LastPosition = b.Size
 	b.Size += sizeOf(header)
 	return nil
 }

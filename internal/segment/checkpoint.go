@@ -42,7 +42,8 @@ func Resume(checkpoint []byte, limits Limits) (*Builder, error) {
 
 	rest := checkpoint[at:end]
 	take := func(n uint32) (part []byte) {
-		part, rest = rest[:n:n], rest[n:]
+		part = rest[:n:n]
+		rest = rest[n:]
 		return part
 	}
 	b := &Builder{Extent: head.Extent, limits: limits, state: head.State}

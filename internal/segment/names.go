@@ -68,7 +68,10 @@ func LogDirsAt(paths []string) (dirs []string) {
 // CanChooseLogDir reports whether a broker accepts AlterReplicaLogDirs for a partition. The broker requires that the folder's
 // name is short enough for the suffix of a future replica.
 func CanChooseLogDir(topic string, partition int32) bool {
-	const maxNameLen, uniqueLen = 255, 32
+	const (
+		maxNameLen = 255
+		uniqueLen  = 32
+	)
 	return len(Folder("", topic, partition))+len(".")+uniqueLen+len("-future") <= maxNameLen
 }
 

@@ -58,7 +58,10 @@ func (ps producers) add(header kafkawire.Batch, body []byte) (*abortedTxn, error
 		p = producer{ID: header.ProducerID(), CoordinatorEpoch: -1, TxnFirstOffset: -1}
 	}
 	if !known || p.Epoch != header.ProducerEpoch() {
-		p.Epoch, p.LastSequence, p.LastOffset, p.OffsetDelta = header.ProducerEpoch(), -1, -1, 0
+		p.Epoch = header.ProducerEpoch()
+		p.LastSequence = -1
+		p.LastOffset = -1
+		p.OffsetDelta = 0
 	}
 	p.Timestamp = header.MaxTimestamp()
 
@@ -72,7 +75,9 @@ func (ps producers) add(header kafkawire.Batch, body []byte) (*abortedTxn, error
 		p.TxnFirstOffset = header.BaseOffset()
 	}
 
-	p.LastSequence, p.LastOffset, p.OffsetDelta = -1, LastOffset(header), header.LastOffsetDelta()
+	p.LastSequence = -1
+	p.LastOffset = LastOffset(header)
+	p.OffsetDelta = header.LastOffsetDelta()
 	if header.BaseSequence() >= 0 {
 		p.LastSequence = (header.BaseSequence() + header.LastOffsetDelta()) & math.MaxInt32
 	}
@@ -87,7 +92,8 @@ func (ps producers) applyMarker(p producer, header kafkawire.Batch, body []byte)
 	}
 
 	first := p.TxnFirstOffset
-	p.TxnFirstOffset, p.CoordinatorEpoch = -1, coordinatorEpoch
+	p.TxnFirstOffset = -1
+	p.CoordinatorEpoch = coordinatorEpoch
 	ps.set(p)
 	if commit || first < 0 {
 		return nil, nil

@@ -24,7 +24,8 @@ func NewScanner(file io.ReaderAt, from, to int64) *Scanner {
 
 // Next moves to the next batch, and reports whether there is one. A batch in an older format may be shorter than Header.
 func (s *Scanner) Next() bool {
-	s.At, s.Size = s.At+s.Size, 0
+	s.At += s.Size
+	s.Size = 0
 	if s.err != nil || s.At+kafkawire.BatchHeaderLen > s.end {
 		return false
 	}

@@ -19,7 +19,8 @@ func (c *Transactions) AppendInTransaction(ctx context.Context, in proxy.Produce
 	tp := fsm.TP{Topic: topic.ID, Partition: partition}
 	g := c.view.GroupOf(tp.Topic, tp.Partition)
 	client := batch.Batch.Sender()
-	from, sequence := sender{txnids.ProducerEpoch{Producer: client.ID, Epoch: client.Epoch}, tp}, client.Sequence
+	from := sender{txnids.ProducerEpoch{Producer: client.ID, Epoch: client.Epoch}, tp}
+	sequence := client.Sequence
 	var t partlog.Transaction
 	var code int16
 	switch {
@@ -35,14 +36,16 @@ func (c *Transactions) AppendInTransaction(ctx context.Context, in proxy.Produce
 		c.putOff.note(from, sequence)
 	}
 	if code == 0 && c.putOff.overtakes(from, sequence, func() bool { return knows(g, from) }) {
-		code, message = kerr.NotEnoughReplicas.Code, "an earlier batch of the producer must be sent again first"
+		code = kerr.NotEnoughReplicas.Code
+		message = "an earlier batch of the producer must be sent again first"
 	}
 	if code != 0 {
 		go done(proxy.AppendResult{Code: code, Message: message, BaseOffset: -1, LogStartOffset: -1})
 		return
 	}
 
-	d, size := c.delayFor(g.ID, in.ID, tp, deadline), int64(len(batch.Batch))
+	d := c.delayFor(g.ID, in.ID, tp, deadline)
+	size := int64(len(batch.Batch))
 	c.requests.AppendIn(t, topic, partition, batch, deadline, func(r proxy.AppendResult) {
 		if r.Code == 0 {
 			c.throttled.after(d, size, func() { done(r) })
@@ -51,7 +54,8 @@ func (c *Transactions) AppendInTransaction(ctx context.Context, in proxy.Produce
 
 		// Only the coordinator can say whether the producer is fenced, or in its next transaction.
 		if r.Code == kerr.InvalidTxnState.Code && hasEnded(g, tp, t) {
-			r.Code, r.Message = kerr.NotEnoughReplicas.Code, "the transaction ended while the batch was under way"
+			r.Code = kerr.NotEnoughReplicas.Code
+			r.Message = "the transaction ended while the batch was under way"
 		}
 		if r.Code == kerr.NotEnoughReplicas.Code {
 			c.putOff.note(from, sequence)

@@ -41,14 +41,15 @@ func (c *Transactions) Counts(id string, from proxy.Origin) (counts bool) {
 func (c *Transactions) LacksOffsets(id string) (transaction uint64, lacks bool) {
 	c.read(func(_ *fsm.Group, ts *txnids.Transactions) {
 		if t := ts.Named(id); t != nil && t.LacksOffsets() {
-			transaction, lacks = t.Current.Number, true
+			transaction = t.Current.Number
+			lacks = true
 		}
 	})
 	return transaction, lacks
 }
 
 func requester(p proxy.TransactionalProducer) txnids.Requester {
-	return txnids.Requester{ID: p.ID, ProducerEpoch: txnids.ProducerEpoch{Producer: p.Producer, Epoch: p.Epoch},
+	return txnids.Requester{ID: p.ID, Producer: p.Producer, Epoch: p.Epoch,
 		Connection: p.From.Connection, Accepted: p.From.Accepted}
 }
 
@@ -179,7 +180,8 @@ func (c *Transactions) storeIfAlone() error {
 
 // StageOffsets implements proxy.Transactions.
 func (c *Transactions) StageOffsets(p proxy.TransactionalProducer, req *kmsg.TxnOffsetCommitRequest, offsets []proxy.OffsetToCommit, done func(int16, []int16)) {
-	groups, code := c.requests.GroupCoordinator(), c.unavailable()
+	groups := c.requests.GroupCoordinator()
+	code := c.unavailable()
 	if groups == nil {
 		code = kerr.NotCoordinator.Code
 	}
@@ -196,7 +198,8 @@ func (c *Transactions) StageOffsets(p proxy.TransactionalProducer, req *kmsg.Txn
 		by = coordinator.Committer{MemberID: req.MemberID, Instance: req.InstanceID, Generation: req.Generation}
 	}
 	add := txnids.AddToTransaction{Requester: stage.Requester, Groups: []string{stage.Group}}
-	if add.Connection = c.connectionToAdd(p.ID, req.Version >= 5); add.Connection == 0 {
+	add.Connection = c.connectionToAdd(p.ID, req.Version >= 5)
+	if add.Connection == 0 {
 		groups.StageTxnOffsets(by, stage, done)
 		return
 	}

@@ -94,7 +94,10 @@ func (c *Transactions) readPartition(tp proxy.TopicPartition, f func(*fsm.Group,
 
 // StableOffset implements proxy.Transactions.
 func (c *Transactions) StableOffset(tp proxy.TopicPartition) (stable, end int64, known bool) {
-	known = c.readPartition(tp, func(_ *fsm.Group, p *fsm.Partition) { stable, end = max(p.StableOffset(), p.LogStart), p.NextOffset })
+	known = c.readPartition(tp, func(_ *fsm.Group, p *fsm.Partition) {
+		stable = max(p.StableOffset(), p.LogStart)
+		end = p.NextOffset
+	})
 	return stable, end, known
 }
 

@@ -91,9 +91,11 @@ func (c *Transactions) follow(t *tracked) {
 		t.timeout = nil
 	}
 	if now.Current.Number != t.number {
-		t.number, t.prepared = now.Current.Number, nil
+		t.number = now.Current.Number
+		t.prepared = nil
 	}
-	switch ctx := c.leading; {
+	ctx := c.leading
+	switch {
 	case now.State == txnids.TransactionOpen && t.timeout == nil:
 		c.startTimeout(t, time.Duration(now.TimeoutMs)*time.Millisecond)
 	case now.State == txnids.TransactionPrepared && t.prepared == nil:
@@ -115,7 +117,8 @@ func (c *Transactions) followID(id string) {
 // setSwitch enables transactions if every member's broker supports them, and disables them otherwise.
 func (c *Transactions) setSwitch(ctx context.Context) {
 	able, known, why := c.view.TransactionSupport()
-	want, same := txnids.SwitchTransactions{On: able}, false
+	want := txnids.SwitchTransactions{On: able}
+	same := false
 	if !able {
 		want.WhyOff = cmp.Or(why, "a member's broker cannot hold them")
 	}

@@ -12,7 +12,6 @@ import (
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/clustertest"
-	"lockstep/proxy"
 )
 
 func TestRefusedIDMakesTheClusterUnhealthy(t *testing.T) {
@@ -21,7 +20,7 @@ func TestRefusedIDMakesTheClusterUnhealthy(t *testing.T) {
 		r := start(t, clustertest.Running, func(c *clustertest.Config) { c.Transactions.MaxIDs = 1 })
 		r.producer("a", time.Hour).write(1) // an id with an open transaction cannot make room
 
-		second := &client{r: r, TransactionalProducer: proxy.TransactionalProducer{ID: "b", Producer: -1, Epoch: -1}}
+		second := &client{r: r, ID: "b", Producer: -1, Epoch: -1}
 		second.connect(r.leader(fsm.CatalogGroup))
 		codes := make(chan int16, 1)
 		second.at.Cluster.Transactions.InitProducer(r.Ctx(), second.TransactionalProducer, time.Hour, func(_ int64, _, code int16) { codes <- code })

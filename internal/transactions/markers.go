@@ -106,7 +106,8 @@ func (pe *proposedEnds) waits(e *proposedEnd, markers int) (all []*pending, star
 	}
 	for i, p := range e.visible {
 		if p == nil || p.failed() && !mayBeRemoved(p.err) {
-			e.visible[i], start = newPending(), append(start, i)
+			e.visible[i] = newPending()
+			start = append(start, i)
 		}
 	}
 	return slices.Clone(e.visible), start

@@ -54,7 +54,9 @@ func (c *Transactions) watchPartitions() {
 		c.verified.clear() // this node's catalog has caught up with the cached results by now
 		c.putOff.expire()
 		c.ends.expire()
-		now, open, oldest := time.Now(), make(map[openIn]time.Time), make(map[uint32]time.Time)
+		now := time.Now()
+		open := make(map[openIn]time.Time)
+		oldest := make(map[uint32]time.Time)
 		for _, g := range c.node.Groups() {
 			if partitions[g.ID] == nil {
 				partitions[g.ID] = new(openPartitions)
@@ -85,7 +87,8 @@ func (c *Transactions) slowestEnd() (slowest prepared, took time.Duration) {
 	defer c.mu.Unlock()
 	for _, t := range c.tracked {
 		if t.prepared != nil && time.Since(t.prepared.since) > took {
-			slowest, took = *t.prepared, time.Since(t.prepared.since)
+			slowest = *t.prepared
+			took = time.Since(t.prepared.since)
 		}
 	}
 	return slowest, took
@@ -142,7 +145,9 @@ func (c *Transactions) Collect(ch chan<- prometheus.Metric) {
 	counter := func(d *prometheus.Desc, n *atomic.Int64, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(n.Load()), labels...)
 	}
-	enabled, ids, open := 0.0, 0, 0
+	enabled := 0.0
+	ids := 0
+	open := 0
 	leads := c.node.Catalog().Leading.Get() != nil
 	c.read(func(_ *fsm.Group, ts *txnids.Transactions) {
 		if ts.On {

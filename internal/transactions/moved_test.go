@@ -19,7 +19,7 @@ func (r *rig) moved(epoch int16) *client {
 	r.producer("another", clustertest.Wait) // transactions are on
 	r.Submit(r.Members[1].Node, fsm.CatalogGroup, fsm.KindAdoptTransactionalIDs, txnids.AdoptTransactionalIDs{MaxIDs: 10,
 		IDs: []txnids.AdoptedTransactionalID{{Name: []byte("moved"), Producer: 3, Epoch: epoch, TimeoutMs: 600_000}}})
-	return &client{r: r, TransactionalProducer: proxy.TransactionalProducer{ID: "moved", Producer: 3, Epoch: epoch}}
+	return &client{r: r, ID: "moved", Producer: 3, Epoch: epoch}
 }
 
 // endAndRaise is EndTxn in the second protocol.

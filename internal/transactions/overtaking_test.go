@@ -2,13 +2,11 @@ package transactions
 
 import (
 	"testing"
-
-	"lockstep/fsm/txnids"
 )
 
 func TestPutOffBatchesAreBounded(t *testing.T) {
 	var o putOff
-	of := func(producer int64) sender { return sender{ProducerEpoch: txnids.ProducerEpoch{Producer: producer}} }
+	of := func(producer int64) sender { return sender{Producer: producer} }
 	for n := range int64(maxPutOff + 1) {
 		o.note(of(n), 0)
 	}

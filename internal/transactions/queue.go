@@ -34,7 +34,7 @@ type request struct {
 }
 
 func (r *request) refuse(code int16) {
-	go r.done(fsm.TransactionResult{Result: txnids.Result{Code: code}})
+	go r.done(fsm.TransactionResult{Code: code})
 }
 
 // enqueue queues a command for an id. It calls done once, without a lock and in another goroutine.
@@ -84,7 +84,8 @@ func (c *Transactions) advance(t *tracked) {
 	if next.holdsSlot && t.awaitsMarkers() {
 		next.deadline = t.prepared.since.Add(slotWait)
 		if !time.Now().Before(next.deadline) {
-			t.queue[0], t.queue = nil, t.queue[1:]
+			t.queue[0] = nil
+			t.queue = t.queue[1:]
 			next.refuse(kerr.ConcurrentTransactions.Code)
 			c.advance(t)
 			return
@@ -100,7 +101,7 @@ func (c *Transactions) advance(t *tracked) {
 	}
 	t.proposed = true
 	c.node.Catalog().Propose(next.cmd, func(r fsm.Result, err error) {
-		result := fsm.TransactionResult{Result: txnids.Result{Code: cmp.Or(r.Code, kerr.NotCoordinator.Code)}} // also if the outcome is unknown
+		result := fsm.TransactionResult{Code: cmp.Or(r.Code, kerr.NotCoordinator.Code)} // also if the outcome is unknown
 		if err == nil && r.Transaction != nil {
 			result = *r.Transaction
 		}
@@ -118,7 +119,8 @@ func (c *Transactions) handleResult(t *tracked, code int16) bool {
 	c.follow(t)
 	final := code != kerr.ConcurrentTransactions.Code || c.leading == nil || !time.Now().Before(t.queue[0].deadline)
 	if final {
-		t.queue[0], t.queue = nil, t.queue[1:]
+		t.queue[0] = nil
+		t.queue = t.queue[1:]
 	}
 	c.advance(t)
 	return final

@@ -83,10 +83,12 @@ func (c *Transactions) differences(aborted []leftOpen) (found []string) {
 	if len(aborted) == 0 {
 		return nil
 	}
-	known, newest := make(map[uint64]txnids.TransactionalID), uint64(0)
+	known := make(map[uint64]txnids.TransactionalID)
+	newest := uint64(0)
 	c.read(func(_ *fsm.Group, ts *txnids.Transactions) {
 		for t := range ts.All() {
-			known[t.Current.Number], newest = *t, max(newest, t.Current.Number)
+			known[t.Current.Number] = *t
+			newest = max(newest, t.Current.Number)
 		}
 	})
 	for _, a := range aborted {

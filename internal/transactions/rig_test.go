@@ -130,7 +130,7 @@ type client struct {
 
 func (r *rig) producer(id string, timeout time.Duration) *client {
 	r.T.Helper()
-	c := &client{r: r, TransactionalProducer: proxy.TransactionalProducer{ID: id, Producer: -1, Epoch: -1}}
+	c := &client{r: r, ID: id, Producer: -1, Epoch: -1}
 	r.is("InitProducerId", c.init(timeout), nil)
 	return c
 }

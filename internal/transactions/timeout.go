@@ -32,7 +32,8 @@ func (c *Transactions) cleanupInterval(setting string, unset time.Duration) time
 // startTimeout starts the timer of an id's open transaction. A new coordinator restarts the full timeout. follow stops the timer.
 // c.mu is held.
 func (c *Transactions) startTimeout(t *tracked, timeout time.Duration) {
-	ctx, number := c.leading, t.number
+	ctx := c.leading
+	number := t.number
 	grace := c.cleanupInterval(synonyms.TransactionAbortInterval, abortInterval)
 
 	t.timeout = time.AfterFunc(timeout+grace, func() {

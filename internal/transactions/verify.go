@@ -126,7 +126,8 @@ func (c *Transactions) lookUp(q *verifyRequest) (a verifyResponse) {
 	c.read(func(_ *fsm.Group, ts *txnids.Transactions) {
 		var t *txnids.TransactionalID
 		if t, a.Code = ts.Verify(string(q.ID), q.producer(), q.TP); t != nil {
-			a.Transaction, a.Partitions = t.Current, t.Partitions
+			a.Transaction = t.Current
+			a.Partitions = t.Partitions
 			a.AddsNothing = t.Handover&txnids.AddsNothing != 0
 		}
 	})
@@ -147,7 +148,8 @@ func (c *Transactions) verifyHere(ctx context.Context, q verifyRequest) (verifyR
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return verifyResponse{}, err
 	}
-	a, connection := c.lookUp(&q), c.connectionFor(&q)
+	a := c.lookUp(&q)
+	connection := c.connectionFor(&q)
 	if connection == 0 || connection == txnids.Unasked && a.Code == 0 {
 		return a, nil
 	}
@@ -159,7 +161,8 @@ func (c *Transactions) connectionFor(q *verifyRequest) uint64 {
 	var isCurrent, replaces bool
 	c.read(func(g *fsm.Group, ts *txnids.Transactions) {
 		t := ts.Named(string(q.ID))
-		isCurrent, replaces = t.MayBelongTo(q.producer()), g.Catalog.ReplacesIn(t, q.TP)
+		isCurrent = t.MayBelongTo(q.producer())
+		replaces = g.Catalog.ReplacesIn(t, q.TP)
 	})
 	if !isCurrent {
 		return 0

@@ -43,7 +43,7 @@ func deleteTopics(r *client.Request, req *kmsg.DeleteTopicsRequest) (kmsg.Respon
 		rt.TopicID = t.id
 		hidden := allowed.May(rights.Describe, t.name).Problem()
 		if t.given == nil && t.wrong == nil && hidden == nil { // otherwise the client must not learn the name
-			rt.Topic = kmsg.StringPtr(t.name)
+			rt.Topic = new(t.name)
 		}
 		p := cmp.Or(t.wrong, hidden)
 		if p == nil && v.Topics.Named(t.name) == nil { // before DELETE is checked (ControllerApis.deleteTopics)

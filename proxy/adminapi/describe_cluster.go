@@ -28,7 +28,7 @@ func describeCluster(r *client.Request, req *kmsg.DescribeClusterRequest) (kmsg.
 		if req.EndpointType == endpointControllers {
 			resp.ErrorCode = kerr.MismatchedEndpointType.Code
 		}
-		resp.ErrorMessage = kmsg.StringPtr("only the brokers' endpoints can be described")
+		resp.ErrorMessage = new("only the brokers' endpoints can be described")
 		return resp, nil
 	}
 	nodes := v.LiveNodes(r.Listener)
@@ -40,7 +40,7 @@ func describeCluster(r *client.Request, req *kmsg.DescribeClusterRequest) (kmsg.
 		}
 		b := kmsg.DescribeClusterResponseBroker{NodeID: n.ID, Host: ep.Host, Port: ep.Port, IsFenced: !live}
 		if n.Rack != "" {
-			b.Rack = kmsg.StringPtr(n.Rack)
+			b.Rack = new(n.Rack)
 		}
 		resp.Brokers = append(resp.Brokers, b)
 	}

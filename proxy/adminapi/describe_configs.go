@@ -204,7 +204,7 @@ func describeSetting(s *topicsettings.Effective, t *proxy.Topic, c *kmsg.Describ
 		value = own
 		c.ConfigSynonyms = slices.Insert(c.ConfigSynonyms, 0, synonym(c.Name, value, kmsg.ConfigSourceDynamicTopicConfig))
 	}
-	c.Value = kmsg.StringPtr(value)
+	c.Value = new(value)
 	c.Source = kmsg.ConfigSourceDefaultConfig
 	if len(c.ConfigSynonyms) > 0 {
 		c.Source = c.ConfigSynonyms[0].Source

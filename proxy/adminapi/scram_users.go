@@ -66,10 +66,10 @@ func alterUsers(r *client.Request, req *kmsg.AlterUserSCRAMCredentialsRequest) (
 func userChanges(req *kmsg.AlterUserSCRAMCredentialsRequest) []kafkawire.UserChange {
 	changes := make([]kafkawire.UserChange, 0, len(req.Deletions)+len(req.Upsertions))
 	for _, d := range req.Deletions {
-		changes = append(changes, kafkawire.UserChange{User: kafkawire.User{Name: d.Name, Mechanism: d.Mechanism}, Delete: true})
+		changes = append(changes, kafkawire.UserChange{Name: d.Name, Mechanism: d.Mechanism, Delete: true})
 	}
 	for _, u := range req.Upsertions {
-		changes = append(changes, kafkawire.UserChange{User: kafkawire.User{Name: u.Name, Mechanism: u.Mechanism},
+		changes = append(changes, kafkawire.UserChange{Name: u.Name, Mechanism: u.Mechanism,
 			Credential: kafkawire.Credential{Iterations: u.Iterations, Salt: u.Salt, SaltedPassword: u.SaltedPassword}})
 	}
 	return changes

@@ -6,7 +6,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/kafkawire"
 	"lockstep/proxy"
 )
 
@@ -20,7 +19,7 @@ func (c oneGroup) HasGroup(name string) bool { return name == c.name }
 
 func TestGroupNamesAreReadAsInKafkaUnlessTheyAreStored(t *testing.T) {
 	sent := &kmsg.DeleteGroupsRequest{Groups: []string{"büro", "b\xfcro", "caf\xe9"}}
-	r := &Request{Conn: &Conn{Cluster: oneGroup{name: "caf\xe9"}}, RequestHeader: kafkawire.RequestHeader{Key: sent.Key()}, Body: sent.AppendTo(nil)}
+	r := &Request{Conn: &Conn{Cluster: oneGroup{name: "caf\xe9"}}, Key: sent.Key(), Body: sent.AppendTo(nil)}
 	got, err := r.Parse[*kmsg.DeleteGroupsRequest]()
 	if err != nil {
 		t.Fatal(err)

@@ -214,7 +214,7 @@ func TestNoPartitionStarves(t *testing.T) {
 	for _, encoded := range []bool{false, true} {
 		c, n := newConsumer(t, 3, 4)
 		for k := range n {
-			n[k] = state{marks: marks{highWatermark: 1000}, replica: -1}
+			n[k] = state{highWatermark: 1000, replica: -1}
 		}
 		for range 1 + 3*len(n) {
 			_, short := c.poll(n, 12, 5, encoded)

@@ -27,7 +27,7 @@ func joinRefused(r *client.Request, req *kmsg.JoinGroupRequest, code int16) *kms
 		resp.MemberID = req.MemberID
 	}
 	if r.Version < 7 {
-		resp.Protocol = kmsg.StringPtr("")
+		resp.Protocol = new("")
 	}
 	return resp
 }

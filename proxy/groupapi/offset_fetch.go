@@ -172,7 +172,7 @@ func shownOffset(r *client.Request, partition int32, c *proxy.CommittedOffset, d
 	p := kmsg.NewOffsetFetchResponseGroupTopicPartition()
 	p.Partition = partition
 	p.Offset = -1
-	p.Metadata = kmsg.StringPtr("")
+	p.Metadata = new("")
 	p.ErrorCode = denied
 	switch {
 	case c == nil || denied != 0:
@@ -181,7 +181,7 @@ func shownOffset(r *client.Request, partition int32, c *proxy.CommittedOffset, d
 	default:
 		p.Offset = c.Offset
 		p.LeaderEpoch = shownEpoch(r, c)
-		p.Metadata = kmsg.StringPtr(c.Metadata)
+		p.Metadata = new(c.Metadata)
 	}
 	return p
 }
@@ -212,7 +212,7 @@ func oneGroup(r *client.Request, req *kmsg.OffsetFetchRequest, g *kmsg.OffsetFet
 			for i := range t.Partitions {
 				t.Partitions[i].Offset = -1
 				t.Partitions[i].ErrorCode = g.ErrorCode
-				t.Partitions[i].Metadata = kmsg.StringPtr("")
+				t.Partitions[i].Metadata = new("")
 			}
 		}
 	}

@@ -24,7 +24,7 @@ func TestRelayedClientMayBeAtADeniedHost(t *testing.T) {
 	}
 	rules := hostrules.New([]kafkawire.ACL{acl(kmsg.ACLPermissionTypeAllow, "*"), acl(kmsg.ACLPermissionTypeDeny, "192.0.2.50")})
 	hosts := func(principal string, relayed bool, lookup error) Hosts {
-		client := &Client{Addr: netip.MustParseAddr("192.0.2.9"), memory: memory{principal: &principal},
+		client := &Client{Addr: netip.MustParseAddr("192.0.2.9"), principal: &principal,
 			HostRules: func(context.Context) *hostrules.Rules { return rules },
 			IsRelay:   func(context.Context, netip.Addr) (bool, error) { return relayed, lookup }}
 		return Checker{Client: client, Broker: unprobed{}, Authorizes: true}.Hosts(t.Context())

@@ -148,11 +148,11 @@ func TestInitProducerID(t *testing.T) {
 		}
 		seen[resp.ProducerID] = true
 		tx := kmsg.NewPtrInitProducerIDRequest()
-		tx.TransactionalID = kmsg.StringPtr("tx")
+		tx.TransactionalID = new("tx")
 		if resp := do[*kmsg.InitProducerIDResponse](c, version, tx); resp.ErrorCode != kerr.InvalidTransactionTimeout.Code || resp.ProducerID != -1 {
 			t.Errorf("v%d transactional: %+v", version, resp)
 		}
-		tx.TransactionalID = kmsg.StringPtr("")
+		tx.TransactionalID = new("")
 		if resp := do[*kmsg.InitProducerIDResponse](c, version, tx); resp.ErrorCode != kerr.InvalidRequest.Code || resp.ProducerID != -1 {
 			t.Errorf("v%d, transactional without a name: %+v", version, resp)
 		}

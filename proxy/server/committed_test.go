@@ -26,7 +26,7 @@ func commitOf(group string, generation int32, topic string, offsets ...int64) *k
 	t.Topic = topic
 	for n, offset := range offsets {
 		p := kmsg.NewOffsetCommitRequestTopicPartition()
-		p.Partition, p.Offset, p.Metadata = int32(n), offset, kmsg.StringPtr("note")
+		p.Partition, p.Offset, p.Metadata = int32(n), offset, new("note")
 		t.Partitions = append(t.Partitions, p)
 	}
 	req.Topics = append(req.Topics, t)

@@ -30,7 +30,7 @@ func alterOp(topic, name string, op kmsg.IncrementalAlterConfigOp, value *string
 }
 
 func setOp(topic, name, value string) kmsg.IncrementalAlterConfigsRequestResource {
-	return alterOp(topic, name, kmsg.IncrementalAlterConfigOpSet, kmsg.StringPtr(value))
+	return alterOp(topic, name, kmsg.IncrementalAlterConfigOpSet, new(value))
 }
 
 // TestIncrementalAlterConfigs changes the catalog if the broker and the node accept the change.
@@ -49,15 +49,15 @@ func TestIncrementalAlterConfigs(t *testing.T) {
 			{"set a limit of ours", setOp("orders", "max.message.bytes", "2000"), 0, "map[max.message.bytes:2000 retention.ms:1000 segment.ms:9000]"},
 			{"delete", alterOp("orders", "max.message.bytes", kmsg.IncrementalAlterConfigOpDelete, nil), 0, "map[retention.ms:1000 segment.ms:9000]"},
 			{"delete what is not there", alterOp("orders", "max.message.bytes", kmsg.IncrementalAlterConfigOpDelete, nil), 0, "map[retention.ms:1000 segment.ms:9000]"},
-			{"append what is the default", alterOp("orders", "cleanup.policy", kmsg.IncrementalAlterConfigOpAppend, kmsg.StringPtr("delete")), 0, "map[cleanup.policy:delete retention.ms:1000 segment.ms:9000]"},
-			{"becomes compacted", alterOp("orders", "cleanup.policy", kmsg.IncrementalAlterConfigOpAppend, kmsg.StringPtr("compact")), 0, "map[cleanup.policy:delete,compact retention.ms:1000 segment.ms:9000]"},
-			{"becomes nothing", alterOp("orders", "cleanup.policy", kmsg.IncrementalAlterConfigOpSubtract, kmsg.StringPtr("delete,compact")), 0, "map[cleanup.policy: retention.ms:1000 segment.ms:9000]"},
+			{"append what is the default", alterOp("orders", "cleanup.policy", kmsg.IncrementalAlterConfigOpAppend, new("delete")), 0, "map[cleanup.policy:delete retention.ms:1000 segment.ms:9000]"},
+			{"becomes compacted", alterOp("orders", "cleanup.policy", kmsg.IncrementalAlterConfigOpAppend, new("compact")), 0, "map[cleanup.policy:delete,compact retention.ms:1000 segment.ms:9000]"},
+			{"becomes nothing", alterOp("orders", "cleanup.policy", kmsg.IncrementalAlterConfigOpSubtract, new("delete,compact")), 0, "map[cleanup.policy: retention.ms:1000 segment.ms:9000]"},
 			{"back to the default", alterOp("orders", "cleanup.policy", kmsg.IncrementalAlterConfigOpDelete, nil), 0, "map[retention.ms:1000 segment.ms:9000]"},
 			{"tiered storage", setOp("orders", "remote.storage.enable", "true"), kerr.InvalidConfig.Code, ""},
 			{"conflict", setOp("orders", "max.compaction.lag.ms", "0"), kerr.InvalidConfig.Code, ""},
 			{"no such topic", setOp("nowhere", "retention.ms", "1"), kerr.UnknownTopicOrPartition.Code, ""},
 			{"no value", alterOp("orders", "retention.ms", kmsg.IncrementalAlterConfigOpSet, nil), kerr.InvalidRequest.Code, ""},
-			{"no such operation", alterOp("orders", "cleanup.policy", 7, kmsg.StringPtr("x")), kerr.InvalidRequest.Code, ""},
+			{"no such operation", alterOp("orders", "cleanup.policy", 7, new("x")), kerr.InvalidRequest.Code, ""},
 		} {
 			before := f.cluster.View().Topics.Named("orders").Config
 			dry := alterOf(tc.res)
@@ -100,7 +100,7 @@ func TestAlterConfigs(t *testing.T) {
 		res := kmsg.NewAlterConfigsRequestResource()
 		res.ResourceType, res.ResourceName = kmsg.ConfigResourceTypeTopic, "orders"
 		cfg := kmsg.NewAlterConfigsRequestResourceConfig()
-		cfg.Name, cfg.Value = "retention.ms", kmsg.StringPtr(fmt.Sprint(1000+version))
+		cfg.Name, cfg.Value = "retention.ms", new(fmt.Sprint(1000+version))
 		res.Configs = append(res.Configs, cfg)
 		req.Resources = append(req.Resources, res)
 		if got := do[*kmsg.AlterConfigsResponse](c, version, req).Resources; len(got) != 1 || got[0].ErrorCode != 0 {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -54,8 +55,8 @@ func TestAnswersKeepTheRequestOrder(t *testing.T) {
 		t.Fatal("pipelined Produces did not all reach the Producer")
 	}
 	mu.Lock()
-	for i := len(held) - 1; i >= 0; i-- {
-		held[i]()
+	for _, h := range slices.Backward(held) {
+		h()
 	}
 	mu.Unlock()
 	for _, s := range order {

@@ -50,7 +50,7 @@ func describeTopicPartitions(r *request, req *kmsg.DescribeTopicPartitionsReques
 			page.add(name)
 		case !all:
 			code := may.Code(kerr.LeaderNotAvailable)
-			denied = append(denied, kmsg.DescribeTopicPartitionsResponseTopic{Topic: kmsg.StringPtr(name), ErrorCode: code, AuthorizedOperations: rights.NoOperations})
+			denied = append(denied, kmsg.DescribeTopicPartitionsResponseTopic{Topic: new(name), ErrorCode: code, AuthorizedOperations: rights.NoOperations})
 		}
 	}
 	page.resp.Topics = append(page.resp.Topics, denied...)
@@ -79,7 +79,7 @@ func invalidCursor(req *kmsg.DescribeTopicPartitionsRequest) *kmsg.DescribeTopic
 	resp := kmsg.NewPtrDescribeTopicPartitionsResponse()
 	for _, t := range req.Topics {
 		rt := kmsg.NewDescribeTopicPartitionsResponseTopic()
-		rt.Topic = kmsg.StringPtr(t.Topic)
+		rt.Topic = new(t.Topic)
 		rt.ErrorCode = kerr.InvalidRequest.Code
 		resp.Topics = append(resp.Topics, rt)
 	}

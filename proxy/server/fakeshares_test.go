@@ -95,7 +95,7 @@ func (c *fakeCluster) GroupConfigs(context.Context) (all map[string]map[string]s
 }
 
 func (c *fakeCluster) AlterGroupConfig(_ context.Context, group string, set map[string]string, deleted []string) error {
-	a := consumers.AlterConfig{GroupConfig: consumers.GroupConfig{Group: []byte(group), Set: set}, Deleted: deleted}
+	a := consumers.AlterConfig{Group: []byte(group), Set: set, Deleted: deleted}
 	c.coordinated().Propose(fsm.Control(fsm.KindAlterGroupConfig, a), func(fsm.Result, error) {})
 	return nil
 }

@@ -116,7 +116,7 @@ func TestFetchThatNeedsNoCutIsNotCopied(t *testing.T) {
 		resp := &kmsg.FetchResponse{Version: 12, Topics: []kmsg.FetchResponseTopic{
 			{Topic: "orders", Partitions: []kmsg.FetchResponseTopicPartition{partitionWith(100, 100, c.records)}}}}
 		raw := kafkawire.AppendResponse(nil, int16(kmsg.Fetch), 12, 1, resp)[4:]
-		f := &fetchState{r: new(request), fetchForm: fetchForm{version: 12}, small: true, parts: []fetchPart{{name: "orders", limit: c.limit}}}
+		f := &fetchState{r: new(request), version: 12, small: true, parts: []fetchPart{{name: "orders", limit: c.limit}}}
 		f.r.Key, f.r.Version, f.req.MaxBytes = int16(kmsg.Fetch), 12, 1<<20
 		a, err := f.patchResponse(raw)
 		if err != nil || (a.decoded != nil) != c.copied || !bytes.Contains(raw, c.records[min(len(c.records), 17):min(len(c.records), 500)]) {

@@ -123,7 +123,7 @@ func TestLeaderServesOtherClients(t *testing.T) {
 				f.broker.KeepControl()
 				resp := req.ResponseKind().(*kmsg.MetadataResponse)
 				mt := kmsg.NewMetadataResponseTopic()
-				mt.Topic, mt.AuthorizedOperations = kmsg.StringPtr("orders"), rights.Write|rights.Describe
+				mt.Topic, mt.AuthorizedOperations = new("orders"), rights.Write|rights.Describe
 				resp.Topics = append(resp.Topics, mt)
 				return resp, nil, true
 			})

@@ -102,8 +102,8 @@ func rename(v reflect.Value, n int) bool {
 	case v.Kind() == reflect.Int32:
 		v.SetInt(int64(n))
 	case v.Kind() == reflect.Struct:
-		for i := range v.NumField() {
-			if v.Field(i).CanSet() && rename(v.Field(i), n) {
+		for _, field := range v.Fields() {
+			if field.CanSet() && rename(field, n) {
 				return true
 			}
 		}

@@ -186,7 +186,7 @@ func adminRows() []matrixRow {
 	filter, acl := anyACL(), aclOf("t")
 	return []matrixRow{
 		created,
-		row(&kmsg.DeleteTopicsRequest{Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: kmsg.StringPtr(secretTopic)}}}, ofTopic(remove)),
+		row(&kmsg.DeleteTopicsRequest{Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: new(secretTopic)}}}, ofTopic(remove)),
 		row(&kmsg.CreatePartitionsRequest{Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: secretTopic, Count: 5}}}, ofTopic(alter)),
 		row(&kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: topic, ResourceName: secretTopic}}}, ofTopic(seeConfigs)),
 		row(&kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: broker, ResourceName: "1"}}}, ofCluster(seeConfigs)),

@@ -106,7 +106,7 @@ func (r *request) mayDescribe(names []string, listing bool) rights.Topics {
 
 func metadataOfCluster(v *proxy.View, listener string) *kmsg.MetadataResponse {
 	resp := kmsg.NewPtrMetadataResponse()
-	resp.ClusterID = kmsg.StringPtr(v.ClusterID)
+	resp.ClusterID = new(v.ClusterID)
 	resp.ControllerID = -1
 	resp.AuthorizedOperations = rights.NoOperations
 	nodes := v.LiveNodes(listener)
@@ -129,7 +129,7 @@ func shownBroker(n proxy.Node, at proxy.Endpoint) kmsg.MetadataResponseBroker {
 	b.Host = at.Host
 	b.Port = at.Port
 	if n.Rack != "" {
-		b.Rack = kmsg.StringPtr(n.Rack)
+		b.Rack = new(n.Rack)
 	}
 	return b
 }
@@ -197,7 +197,7 @@ func missingTopics(v *proxy.View, names []string, allowed rights.Topics) []strin
 
 func metadataTopic(v *proxy.View, nodes map[int32]proxy.Endpoint, name string, created map[string]error) kmsg.MetadataResponseTopic {
 	mt := kmsg.NewMetadataResponseTopic()
-	mt.Topic = kmsg.StringPtr(name)
+	mt.Topic = new(name)
 	mt.AuthorizedOperations = rights.NoOperations
 	t := v.Shown(name)
 	if _, awaited := created[name]; awaited && t != nil && t.Recreated {
@@ -320,7 +320,7 @@ func (a *topicsAsked) unseen(v *proxy.View, name string, code int16) kmsg.Metada
 	if a.byID {
 		mt.TopicID = v.Shown(name).KafkaID
 	} else {
-		mt.Topic = kmsg.StringPtr(name)
+		mt.Topic = new(name)
 	}
 	return mt
 }
@@ -345,7 +345,7 @@ func invalidMetadata(req *kmsg.MetadataRequest) *kmsg.MetadataResponse {
 		mt.ErrorCode = kerr.InvalidRequest.Code
 		mt.AuthorizedOperations = rights.NoOperations
 		if mt.Topic == nil {
-			mt.Topic = kmsg.StringPtr("")
+			mt.Topic = new("")
 		}
 		resp.Topics = append(resp.Topics, mt)
 	}

@@ -23,7 +23,7 @@ func metadataOf(create bool, names ...string) *kmsg.MetadataRequest {
 	req.Topics = []kmsg.MetadataRequestTopic{}
 	for _, name := range names {
 		mt := kmsg.NewMetadataRequestTopic()
-		mt.Topic = kmsg.StringPtr(name)
+		mt.Topic = new(name)
 		req.Topics = append(req.Topics, mt)
 	}
 	return req

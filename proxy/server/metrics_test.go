@@ -57,7 +57,7 @@ func TestRequestsAreCounted(t *testing.T) {
 	expect("at first", map[string]float64{"client_connections{" + testListener + "}": 1})
 
 	good := produceTo("t", 0, batchOf("a"))
-	asked := len(kafkawire.AppendRequest(nil, kafkawire.RequestHeader{ClientID: kmsg.StringPtr("raw")}, good)) - 4
+	asked := len(kafkawire.AppendRequest(nil, kafkawire.RequestHeader{ClientID: new("raw")}, good)) - 4
 	do[*kmsg.ProduceResponse](c, 9, good)
 	do[*kmsg.ProduceResponse](c, 9, produceTo("none", 0, batchOf("a")))
 	expect("produce", map[string]float64{

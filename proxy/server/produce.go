@@ -190,7 +190,7 @@ func (p *produceState) refuseBatch(out *kmsg.ProduceResponseTopicPartition, topi
 		}
 		record := kmsg.NewProduceResponseTopicPartitionErrorRecord()
 		record.RelativeOffset = bad.Index
-		record.ErrorMessage = kmsg.StringPtr(bad.Reason)
+		record.ErrorMessage = new(bad.Reason)
 		out.ErrorRecords = append(out.ErrorRecords, record)
 	}
 	kind := "refused batch: " + kerr.TypedErrorForCode(refused.Code).Message

@@ -180,7 +180,7 @@ func TestMemoryOfChecks(t *testing.T) {
 // afterwards.
 func TestPanicHoldsNoMemory(t *testing.T) {
 	before := checkMemory.InUse()
-	p := &produceState{r: &request{c: &conn{}, Request: client.Request{Conn: &client.Conn{Context: t.Context()}}}}
+	p := &produceState{r: &request{c: &conn{}, Conn: &client.Conn{Context: t.Context()}}}
 	if err := p.hold(1 << 20); err != nil {
 		t.Fatal(err)
 	}

@@ -18,7 +18,6 @@ import (
 	"lockstep/internal/testkit/wiretest"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
-	"lockstep/proxy/client"
 	"lockstep/proxy/memory"
 )
 
@@ -269,7 +268,7 @@ func FuzzReadFrame(f *testing.F) {
 				}
 			}
 		}()
-		c := &conn{srv: s, nc: near, br: bufio.NewReaderSize(near, 16<<10), Conn: client.Conn{Context: t.Context()}, budget: memory.NewBudget(1 << 20),
+		c := &conn{srv: s, nc: near, br: bufio.NewReaderSize(near, 16<<10), Context: t.Context(), budget: memory.NewBudget(1 << 20),
 			session: session{login: loginOptional}}
 		want, wantErr := wiretest.ReadFrame(bytes.NewReader(all), 20<<20)
 		got, held, err := c.readFrame()

@@ -34,7 +34,7 @@ func TestDeniedFirst(t *testing.T) {
 	}
 	for what, change := range map[string]func(*kmsg.ProduceRequest){
 		"acks 2":               func(q *kmsg.ProduceRequest) { q.Acks = 2 },
-		"a transaction's name": func(q *kmsg.ProduceRequest) { q.TransactionID = kmsg.StringPtr("x") },
+		"a transaction's name": func(q *kmsg.ProduceRequest) { q.TransactionID = new("x") },
 		"a partition twice": func(q *kmsg.ProduceRequest) {
 			q.Topics[0].Partitions = append(q.Topics[0].Partitions, q.Topics[0].Partitions[0])
 		},

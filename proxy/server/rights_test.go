@@ -118,7 +118,7 @@ func TestInitProducerIDNeedsARight(t *testing.T) {
 	if got := ask(c, 4, half); got.ErrorCode != kerr.InvalidRequest.Code {
 		t.Errorf("half an identity of who may: %+v", got)
 	}
-	nameless := func(q *kmsg.InitProducerIDRequest) { q.TransactionalID = kmsg.StringPtr("") }
+	nameless := func(q *kmsg.InitProducerIDRequest) { q.TransactionalID = new("") }
 	f.answer(kmsg.EndTxn, func(req kmsg.Request) kmsg.Response {
 		return client.CodeResponse(req, kerr.TransactionalIDAuthorizationFailed.Code)
 	})

@@ -124,7 +124,7 @@ func TestDeleteTopicsByID(t *testing.T) {
 	named := func(name string, id [16]byte) kmsg.DeleteTopicsRequestTopic {
 		rt := kmsg.NewDeleteTopicsRequestTopic()
 		if rt.TopicID = id; name != "" {
-			rt.Topic = kmsg.StringPtr(name)
+			rt.Topic = new(name)
 		}
 		return rt
 	}

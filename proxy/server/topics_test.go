@@ -29,7 +29,7 @@ func newTopicOf(name string, partitions int32, rf int16, change ...func(*kmsg.Cr
 func setting(name, value string) func(*kmsg.CreateTopicsRequestTopic) {
 	return func(ct *kmsg.CreateTopicsRequestTopic) {
 		c := kmsg.NewCreateTopicsRequestTopicConfig()
-		c.Name, c.Value = name, kmsg.StringPtr(value)
+		c.Name, c.Value = name, new(value)
 		ct.Configs = append(ct.Configs, c)
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
 )
@@ -103,7 +102,7 @@ func readAcks(batches []ackBatch, renews bool) (acks []proxy.Acknowledgement, va
 			case n > 0 && acks[n-1].End == next && acks[n-1].Type == kind:
 				acks[n-1].End += each
 			default:
-				acks = append(acks, proxy.Acknowledgement{Offsets: kafkawire.Offsets{First: next, End: next + each}, Type: kind})
+				acks = append(acks, proxy.Acknowledgement{First: next, End: next + each, Type: kind})
 			}
 			next += each
 		}

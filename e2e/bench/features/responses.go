@@ -57,8 +57,8 @@ func countItems(v reflect.Value, list string) (n int) {
 		return found.Len()
 	}
 
-	for i := range v.NumField() {
-		if field := v.Field(i); isList(field) {
+	for _, field := range v.Fields() {
+		if field := field; isList(field) {
 			for j := range field.Len() {
 				n += countItems(field.Index(j), list)
 			}

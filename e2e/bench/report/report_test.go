@@ -2,6 +2,7 @@ package report
 
 import (
 	"encoding/xml"
+	"maps"
 	"math"
 	"os"
 	"path/filepath"
@@ -17,9 +18,7 @@ func example() *Run {
 	add := func(row, side, figure string, with Sample, vs ...float64) {
 		for _, v := range vs {
 			s := Sample{figure: v}
-			for name, v := range with {
-				s[name] = v
-			}
+			maps.Copy(s, with)
 			r.Add(row, side, s)
 		}
 	}

@@ -27,8 +27,8 @@ func (r *Run) results() (all []result) {
 		produces := row.Kind == Throughput || row.Kind == PerfTest || row.Kind == JavaProducer
 		if !produces && len(overFlushed) > 0 {
 			all = append(all, result{row: "median over flushed", ratio: Median(overFlushed), batch: [2]float64{math.NaN(), math.NaN()},
-				Line: Line{Title: "Median of the producers' throughput rows (ratio: to the flushed native cluster)",
-					Figure: MiB, Against: Flushed, AtLeast: 2}})
+				Title:  "Median of the producers' throughput rows (ratio: to the flushed native cluster)",
+				Figure: MiB, Against: Flushed, AtLeast: 2})
 			overFlushed = nil
 		}
 		if r.Samples[row.ID] == nil {
@@ -52,7 +52,7 @@ func (r *Run) results() (all []result) {
 	}
 	if peaks := r.peaks(); len(peaks) > 0 {
 		all = append(all, result{row: "any", of: peaks, ratio: math.NaN(), batch: [2]float64{math.NaN(), math.NaN()},
-			Line: Line{Title: "Peak memory of a node in any workload", Figure: Peak, Unit: "MiB", AtMost: BudgetMiB}})
+			Title: "Peak memory of a node in any workload", Figure: Peak, Unit: "MiB", AtMost: BudgetMiB})
 	}
 	return all
 }

@@ -81,16 +81,16 @@ var (
 	// A transaction adds, writes and marks two partitions, and has a decision and a completion. A short connection has a
 	// record and may reserve producer ids. A group forms, is assigned, commits and empties, and may do so once more after an
 	// election. Each point of the backup is noted in an entry, and the replicated clock may need another.
-	entries = cost{Work: Work{Records: 1, Commits: 1, Transactions: 8, Connections: 2, Groups: 8}, second: 2.0 / backupSeconds, term: 10}
-	batches = cost{Work: Work{Records: 1, Transactions: 4, Connections: 1}}
+	entries = cost{Records: 1, Commits: 1, Transactions: 8, Connections: 2, Groups: 8, second: 2.0 / backupSeconds, term: 10}
+	batches = cost{Records: 1, Transactions: 4, Connections: 1}
 
-	raftLog = cost{}.plus(entryBytes, entries).plus(offsetBytes-entryBytes, cost{Work: Work{Commits: 1}})
-	state   = cost{Work: Work{Connections: producerBytes, Groups: groupBytes + offsetBytes}}
+	raftLog = cost{}.plus(entryBytes, entries).plus(offsetBytes-entryBytes, cost{Commits: 1})
+	state   = cost{Connections: producerBytes, Groups: groupBytes + offsetBytes}
 	heap    = cost{}.plus(cacheTolerance, raftLog.plus(cachedEntryBytes, entries)).plus(indexBytes, batches).plus(stateTolerance, state)
-	records = cost{Work: Work{Records: batchBytes, Transactions: 2 * (batchBytes + markerBytes), Connections: batchBytes}}
+	records = cost{Records: batchBytes, Transactions: 2 * (batchBytes + markerBytes), Connections: batchBytes}
 
 	// A point has a header of a few offsets and ends, and repeats its parent's. Once an hour one has all offsets.
-	backup = records.plus(1, cost{Work: Work{Groups: 4 * offsetBytes}, second: 2.0 * kib / backupSeconds})
+	backup = records.plus(1, cost{Groups: 4 * offsetBytes, second: 2.0 * kib / backupSeconds})
 	// Kafka's controller appends an empty record to its metadata log twice a second.
 	brokerMetadata = cost{second: 2 * markerBytes}
 	// Ordinary work belongs in no log, but an election or a slow machine does. Kafka's controller reports once a minute.

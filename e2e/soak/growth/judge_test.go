@@ -17,7 +17,7 @@ const heapGoal = "go_memstats_next_gc_bytes"
 // meets a busy moment. change makes each sample wrong.
 func healthyRun(change func(*Sample)) *Run {
 	rates := Work{Records: 1, Commits: 10, Transactions: 0.2, Connections: 0.25, Groups: 0.1}
-	run := &Run{Plan: Plan{Seconds: 7200, Nodes: 1, Rates: rates}, Outcome: &Outcome{Acknowledged: 20000}}
+	run := &Run{Seconds: 7200, Nodes: 1, Rates: rates, Outcome: &Outcome{Acknowledged: 20000}}
 	for minute := 1; minute <= 120; minute++ {
 		seconds, busy := float64(60*minute), float64(minute%2)
 		w := cost{}.plus(seconds, cost{Work: rates}).Work

@@ -60,7 +60,8 @@ func roundUp(value float64) float64 {
 
 // place returns the height of a value, from 0 to 1.
 func (s scale) place(value float64) float64 {
-	low, high := s.ticks[0], s.ticks[len(s.ticks)-1]
+	low := s.ticks[0]
+	high := s.ticks[len(s.ticks)-1]
 	if s.logarithmic {
 		return clamp(math.Log(max(value, low)/low) / math.Log(high/low))
 	}

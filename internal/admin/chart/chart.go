@@ -50,12 +50,13 @@ type Chart struct {
 // HTML draws the chart.
 func (c *Chart) HTML() g.Node {
 	var peak float64
-	summary := c.Title
+	var summary strings.Builder
+	summary.WriteString(c.Title)
 	for _, l := range c.Lines {
 		value, known := l.peak(c.Window)
 		peak = max(peak, value)
 		if known {
-			summary += fmt.Sprintf("; %s at most %s", l.Name, c.Axis.format(value))
+			summary.WriteString(fmt.Sprintf("; %s at most %s", l.Name, c.Axis.format(value)))
 		}
 	}
 	y := c.Axis.scale(peak)
@@ -63,7 +64,7 @@ func (c *Chart) HTML() g.Node {
 	lines := g.Map(c.Lines, func(l Line) g.Node { return shape("path", "line "+l.Class, g.Attr("d", c.path(l, y))) })
 	return h.Figure(h.Class("chart"), h.ID(c.ID),
 		h.FigCaption(h.H3(g.Text(c.Title)), g.Map(c.Lines, c.legend)),
-		shape("svg", "plot", h.Role("img"), h.Aria("label", summary),
+		shape("svg", "plot", h.Role("img"), h.Aria("label", summary.String()),
 			g.Map(c.Shades, func(n Note) g.Node { return c.strip("shade", n.Span) }),
 			c.grid(y),
 			c.clock(),
@@ -151,17 +152,17 @@ func (c *Chart) readings() g.Node {
 	for i := range time.Duration(columns) {
 		s := Span{c.Window.From.Add(i * width), c.Window.From.Add((i + 1) * width)}
 
-		var values string
+		var values strings.Builder
 		for _, l := range c.Lines {
 			if value, known := l.peak(s); known {
-				values += " · " + l.Name + " " + c.Axis.format(value)
+				values.WriteString(" · " + l.Name + " " + c.Axis.format(value))
 			}
 		}
-		if values == "" {
+		if values.String() == "" {
 			continue
 		}
 
-		text := g.El("text", percent("x", 1), g.Attr("y", "-14"), g.Text(s.To.UTC().Format("15:04:05")+values))
+		text := g.El("text", percent("x", 1), g.Attr("y", "-14"), g.Text(s.To.UTC().Format("15:04:05")+values.String()))
 		all = append(all, shape("g", "reading", c.strip("column", s), text, c.shadeAt(s)))
 	}
 	return all

@@ -116,8 +116,8 @@ func TestClassicMembers(t *testing.T) {
 		{Topic: "t1", Partitions: []int32{2, -1, 2, 3}}, {Topic: "none", Partitions: []int32{0}}}}
 	g = commit(t, s, consumers.ReadAssignGeneration, &consumers.AssignGeneration{Term: 1, Group: "g", Number: 1,
 		Assignments: [][]byte{[]byte("garbage"), odd.AppendTo(nil)}})
-	f.reports[1] = response{report: report{Coordinates: true, States: []groupState{
-		{[]byte("g"), "classic", "Stable"}, {[]byte("new"), "classic", "PreparingRebalance"}}}}
+	f.reports[1] = response{Coordinates: true, States: []groupState{
+		{[]byte("g"), "classic", "Stable"}, {[]byte("new"), "classic", "PreparingRebalance"}}}
 	groupHas(t, f, g, "state:Stable", "host:A,partition_count:null", "host:B,partition_count:1",
 		"partitions:[{topic:t1,partition:2,offset:null,start_offset:10,end_offset:100,lag:null,members:[1]}]")
 	hasJSON(t, newSnapshot(f).Groups(), "name:new,type:classic,state:PreparingRebalance")

@@ -54,7 +54,8 @@ var looksLikeName = regexp.MustCompile(`^([a-z][a-z0-9_-]*(\.[\w$-]+)+|port|[A-Z
 // noteChanges adds a note for each table row whose settings change their effect, and for unknown settings.
 func (j *judge) noteChanges() {
 	var rows []*row
-	named, hidden := make(map[*row][]string), 0
+	named := make(map[*row][]string)
+	hidden := 0
 	for _, key := range slices.Sorted(maps.Keys(j.move.Settings)) {
 		value := j.move.Settings[key]
 		switch e := lookup(key, j.move.Listeners); {

@@ -19,7 +19,8 @@ func where(all []configs.Listener, matches func(configs.Listener) bool) []config
 
 // hasAsOpen reports whether one of the listeners asks for no TLS and no login beyond what the others ask for together.
 func hasAsOpen(listeners []configs.Listener, others ...configs.Listener) bool {
-	encrypts, authenticates := slices.ContainsFunc(others, configs.Listener.Encrypted), slices.ContainsFunc(others, configs.Listener.Authenticated)
+	encrypts := slices.ContainsFunc(others, configs.Listener.Encrypted)
+	authenticates := slices.ContainsFunc(others, configs.Listener.Authenticated)
 	return slices.ContainsFunc(listeners, func(l configs.Listener) bool {
 		return (encrypts || !l.Encrypted()) && (authenticates || !l.Authenticated())
 	})

@@ -25,9 +25,11 @@ func (j *judge) sizes() {
 	} else if request > frame {
 		j.note("%s: The nodes close a connection whose request is above %d bytes. Keep the producers' max.request.size below that.", keyRequest, frame)
 	}
-	batch, key := configs.Size(j.number(keyBatch)), keyBatch
+	batch := configs.Size(j.number(keyBatch))
+	key := keyBatch
 	if own := configs.Size(j.move.TopicBatch); own > batch {
-		batch, key = own, "max.message.bytes of a topic"
+		batch = own
+		key = "max.message.bytes of a topic"
 	}
 	if request > 0 {
 		batch = min(batch, request) // no larger one has reached the broker
@@ -40,7 +42,8 @@ const usualLargeEntry = 16 * configs.MiB
 
 // fitBatch raises raft.max_entry_bytes until the batch fits, as far as the memory budget allows.
 func (j *judge) fitBatch(key string, batch configs.Size) {
-	largest, best := j.largestBatch(j.move.Sets...), ""
+	largest := j.largestBatch(j.move.Sets...)
+	best := ""
 	if batch <= largest {
 		return
 	}
@@ -48,7 +51,8 @@ func (j *judge) fitBatch(key string, batch configs.Size) {
 	for entry := needed; entry > configs.UsualEntryBytes; entry -= configs.MiB {
 		set := "raft.max_entry_bytes=" + entry.String()
 		if size := j.largestBatch(append([]string{set}, j.move.Sets...)...); size > largest {
-			largest, best = size, set
+			largest = size
+			best = set
 		}
 	}
 	if best != "" {
@@ -61,7 +65,10 @@ func (j *judge) fitBatch(key string, batch configs.Size) {
 
 // largerBatchAdvice returns advice on the settings that would allow larger batches.
 func (j *judge) largerBatchAdvice(largest, entry configs.Size) string {
-	const step, most = 64 * configs.MiB, 64 * configs.GiB
+	const (
+		step = 64 * configs.MiB
+		most = 64 * configs.GiB
+	)
 	cfg, _ := configs.Read("", j.move.Sets, nil) // they were checked when they were given
 	for budget := max(cfg.Limits.MemoryBudget, step); budget <= most && entry > largest; budget += step {
 		sets := []string{"raft.max_entry_bytes=" + entry.String(), "limits.memory_budget=" + budget.String()}
@@ -80,11 +87,12 @@ func (j *judge) largerBatchAdvice(largest, entry configs.Size) string {
 
 // largestBatch returns the nodes' batch size limit with the extra settings, 0 if those exceed the memory budget.
 func (j *judge) largestBatch(more ...string) configs.Size {
-	peers := "raft.peers=1=node-1:1" // only their number counts
+	var peers strings.Builder
+	peers.WriteString("raft.peers=1=node-1:1") // only their number counts
 	for id := 2; id <= j.move.Nodes; id++ {
-		peers += fmt.Sprintf(",%d=node-%[1]d:1", id)
+		peers.WriteString(fmt.Sprintf(",%d=node-%[1]d:1", id))
 	}
-	cfg, err := configs.Read("", slices.Concat([]string{peers}, j.verdict.Sets, more), nil)
+	cfg, err := configs.Read("", slices.Concat([]string{peers.String()}, j.verdict.Sets, more), nil)
 	fits := cfg.Raft.MaxAppendEntries > 0 && cfg.ReplicationBytes() <= int64(cfg.Limits.MemoryBudget-cfg.Limits.MaxInflightBytes) &&
 		cfg.Limits.MaxFrameBytes <= cfg.Limits.MaxInflightBytes && cfg.Raft.MaxEntryBytes <= cfg.Raft.Log.SegmentBytes
 	if err != nil || !fits {

@@ -29,7 +29,8 @@ func KeepEarlierClock(ctx context.Context, b RowStore, running fsm.TopicSeed) (E
 	if err != nil {
 		return EarlierClock{}, err
 	}
-	last, kept := decodeClock(rows[clockKey]), decodeClock(rows[earlierClockKey])
+	last := decodeClock(rows[clockKey])
+	kept := decodeClock(rows[earlierClockKey])
 	if last == (EarlierClock{}) || last.Cluster == running || last == kept || outdatedIn(rows)(clockKey) {
 		return kept, nil
 	}

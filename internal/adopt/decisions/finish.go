@@ -193,7 +193,8 @@ func (t Table) describeProducers(ctx context.Context, b *broker.Admin) (map[int6
 		return nil, err
 	}
 	seen := make(map[int64]map[place]broker.Producer)
-	listed, hasUnlisted := make(map[string]bool), false
+	listed := make(map[string]bool)
+	hasUnlisted := false
 	for id, p := range t.producers {
 		seen[id] = make(map[place]broker.Producer)
 		hasUnlisted = hasUnlisted || len(p.Unlisted) > 0

@@ -161,7 +161,8 @@ func (in *inbox) take(c *fsm.Catalog) (n news, mayHaveMissed bool) {
 	if in.mayHaveMissed {
 		in.notePrepared(c)
 	}
-	n, mayHaveMissed = in.news, in.mayHaveMissed
+	n = in.news
+	mayHaveMissed = in.mayHaveMissed
 	in.news = newNews()
 	in.mayHaveMissed = false
 	return n, mayHaveMissed

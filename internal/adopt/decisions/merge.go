@@ -77,7 +77,8 @@ func (all Excerpts) HadTransactions() bool {
 func (all Excerpts) Newest(nodes []int32) int32 {
 	newest := nodes[0]
 	for _, id := range nodes[1:] {
-		best, e := all[newest], all[id]
+		best := all[newest]
+		e := all[id]
 		if e.KafkaID != "" && e.Clock != (EarlierClock{}) && (best.Clock == EarlierClock{} || best.Clock.isBefore(e.Clock)) {
 			newest = id
 		}

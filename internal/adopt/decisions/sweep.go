@@ -162,7 +162,7 @@ func (w *Writer) findMarkers(s *sweep, id int64, p *producer) {
 			for partition, m := range topic.Partitions {
 				state := g.Partitions[fsm.TP{Topic: topic.ID, Partition: partition}]
 				hosted[partition] = hosted[partition] || state != nil
-				t := partlog.Transaction{Number: m.Number, Writer: partlog.Writer{Producer: id, Turn: m.Turn}}
+				t := partlog.Transaction{Number: m.Number, Producer: id, Turn: m.Turn}
 				if state != nil && m.end == 0 && hasMarker(g, state, t) {
 					m.end = state.NextOffset
 					topic.Partitions[partition] = m

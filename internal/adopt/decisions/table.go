@@ -171,7 +171,8 @@ func Decode(rows map[string][]byte) (t Table, damagedKey string, err error) {
 			continue
 		}
 		if failed := t.decodeRow(key, value); failed != nil {
-			damagedKey, err = key, failed
+			damagedKey = key
+			err = failed
 		}
 	}
 	return t, damagedKey, err

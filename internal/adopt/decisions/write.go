@@ -208,7 +208,8 @@ func (c *brokerCopy) addOffsetsSinceClock(g *fsm.Group) {
 // followCatalog gives a stored offset the catalog's value. It returns false if no such offset is left. The offsets in a topic of an
 // earlier cluster stay unchanged until this cluster adopts it.
 func (c *brokerCopy) followCatalog(catalog *fsm.Catalog, key offsetKey) (topic uint64, isOurs bool) {
-	o, t := c.offsets[key], catalog.TopicByName(key.topic)
+	o := c.offsets[key]
+	t := catalog.TopicByName(key.topic)
 	if o == nil || t == nil {
 		return 0, false
 	}
@@ -289,7 +290,8 @@ func (c *brokerCopy) changedRows() []broker.Row {
 
 // writeRows makes the last batch as large as possible, because the broker appends a batch whole or not at all.
 func (w *Writer) writeRows(ctx context.Context, rows []broker.Row) error {
-	first, size := len(rows), 0
+	first := len(rows)
+	size := 0
 	for ; first > 0 && size < batchBytes; first-- {
 		size += len(rows[first-1].Key) + len(rows[first-1].Value)
 	}

@@ -23,7 +23,8 @@ func (e *Exchange) checkLogDirs(ctx context.Context) (warnings []string) {
 		if err != nil || info.UUID == [16]byte{} {
 			continue
 		}
-		if finding = ""; !holds(e.cfg.LogDirs, t.Name, info) {
+		finding = ""
+		if !holds(e.cfg.LogDirs, t.Name, info) {
 			finding = "the new broker's logs of topic " + t.Name + " are not found there"
 			break
 		}

@@ -46,7 +46,8 @@ func (e *Exchange) compare(ctx context.Context, a *Result, old *note) error {
 	if err != nil {
 		return err
 	}
-	same, other := false, now.ClusterID != old.ClusterID || now.Kind != old.Kind
+	same := false
+	other := now.ClusterID != old.ClusterID || now.Kind != old.Kind
 	var missing error
 	for _, t := range old.Topics {
 		switch info, err := e.cfg.Broker.Topic(ctx, t.Name); {

@@ -77,7 +77,8 @@ func NewWatch(node configs.Config, configFile string, b Broker, log hclog.Logger
 		log.Warn("every protection of the broker counts as newly added, because their record cannot be read", "file", w.path(), "error", err)
 		w.stored = checked{Accepted: Record{}}
 	}
-	w.running.Next, w.running.Added = w.stored.Accepted, maps.Clone(w.stored.Added)
+	w.running.Next = w.stored.Accepted
+	w.running.Added = maps.Clone(w.stored.Added)
 	maps.DeleteFunc(w.running.Added, func(name, _ string) bool { return slices.Contains(node.Broker.GivenUp, name) })
 	w.readRefusal()
 	return w
@@ -110,13 +111,16 @@ func (w *Watch) needsRestart() bool {
 
 // publish needs mu.
 func (w *Watch) publish() {
-	old, next := w.state.Get(), w.running
+	old := w.state.Get()
+	next := w.running
 	next.Added = brokersettings.Losses{}
 	maps.Copy(next.Added, w.running.Added)
 	maps.Copy(next.Added, w.refusal.Added)
 	next.DisablesDeletion = next.DisablesDeletion || w.refusal.DisablesDeletion
 
-	switch refuses, refused := len(next.Added) > 0, len(old.Added) > 0; {
+	refuses := len(next.Added) > 0
+	refused := len(old.Added) > 0
+	switch {
 	case refuses && refused:
 		next.RefusesSince = old.RefusesSince
 	case refuses:

@@ -100,7 +100,8 @@ func readGroup(c *fsm.Catalog, name string, onBroker *groupCopy) *group {
 		g.inCatalog = true
 		offsets = newest(offsets, from.Offsets)
 		g.isStreams = from.UpdateType() == consumers.StreamsGroupUpdate
-		if g.isShare = from.Shared != nil; g.isShare {
+		g.isShare = from.Shared != nil
+		if g.isShare {
 			g.shareName = known
 			g.topicIDs = make(map[string]uint64)
 			for id := range from.Shared {

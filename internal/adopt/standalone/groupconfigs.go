@@ -62,7 +62,8 @@ func (c *configsCopy) write(ctx context.Context, node Node, b configBroker) {
 	ctx, cancel := stall.WithTimeout(ctx, requestsWithin)
 	defer cancel()
 	if c.sent == nil {
-		if c.onBroker, c.err = b.GroupConfigs(ctx); c.err != nil {
+		c.onBroker, c.err = b.GroupConfigs(ctx)
+		if c.err != nil {
 			return
 		}
 		c.sent = make(map[string]map[string]string)

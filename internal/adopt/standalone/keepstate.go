@@ -119,7 +119,8 @@ func (k *Keeper) writeState(ctx context.Context) {
 	s.version = version
 
 	if !s.cluster.KeepsDecisions && k.BeforeOffsets != nil { // it deletes the stored offsets that must not get the stamp
-		if s.err = k.BeforeOffsets(ctx); s.err != nil {
+		s.err = k.BeforeOffsets(ctx)
+		if s.err != nil {
 			return
 		}
 	}
@@ -132,7 +133,8 @@ func (k *Keeper) writeState(ctx context.Context) {
 	changes, topicsChanged := s.topicChanges(k.node)
 	k.copy.groups.addRows(s, changes)
 	if checksOthers || topicsChanged {
-		if s.err = s.addTombstones(ctx, k.admins[0], changes); s.err != nil {
+		s.err = s.addTombstones(ctx, k.admins[0], changes)
+		if s.err != nil {
 			return
 		}
 	}

@@ -151,14 +151,16 @@ func (a *Archive) listAgain(ctx context.Context, g *Generation) error {
 		return err
 	}
 	last := g.Points[len(g.Points)-1].Number
-	if g.Points = nil; len(l.Generations) > 0 {
+	g.Points = nil
+	if len(l.Generations) > 0 {
 		g.Points = slices.DeleteFunc(l.Generations[0].Points, func(p Point) bool { return p.Number > last })
 	}
 	return nil
 }
 
 func (a *Archive) list(ctx context.Context, folder string) (*Listing, error) {
-	l, found := new(Listing), make(map[format.Generation]*Generation)
+	l := new(Listing)
+	found := make(map[format.Generation]*Generation)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	idle := time.AfterFunc(listIdleTimeout, func() { cancel(errListTimeout) })
@@ -242,7 +244,8 @@ func (a *Archive) addMissing(ctx context.Context, g *Generation) error {
 			continue
 		}
 		if parent := o.RecoverParent(store.ErrNotFound); parent != nil && !added[parent.Name.ID] {
-			added[parent.Name.ID], g.Points = true, append(g.Points, Point{Name: parent.Name, Missing: true})
+			added[parent.Name.ID] = true
+			g.Points = append(g.Points, Point{Name: parent.Name, Missing: true})
 		}
 	}
 	g.sort()

@@ -55,7 +55,9 @@ func onBranch(generations []*Generation, branch string) ([]*Generation, error) {
 			continue
 		}
 		chain, _ := g.chain(g.Points[i], func(string) bool { return true }) // every gap is accepted
-		idByNumber, offBranch, branchOnly := make(map[int64]uint64), make(map[uint64]bool), &Generation{Generation: g.Generation}
+		idByNumber := make(map[int64]uint64)
+		offBranch := make(map[uint64]bool)
+		branchOnly := &Generation{Generation: g.Generation}
 		for _, p := range chain {
 			idByNumber[p.Number] = p.ID
 		}
@@ -84,7 +86,8 @@ func tipsOf(generations []*Generation, at time.Time, complete bool) (tips []tip)
 func latest(generations []*Generation, at time.Time, complete bool) (last tip, found bool) {
 	for _, t := range tipsOf(generations, at, complete) {
 		if !found || t.TimeMs > last.TimeMs || t.TimeMs == last.TimeMs && t.Complete {
-			last, found = t, true
+			last = t
+			found = true
 		}
 	}
 	return last, found
@@ -185,7 +188,8 @@ func interleaved(a, b tip) bool {
 		chains[i], _ = t.generation.chain(t.Point, func(string) bool { return true }) // every gap is accepted
 	}
 	for len(chains[0]) > 0 && len(chains[1]) > 0 && chains[0][0].ID == chains[1][0].ID {
-		chains[0], chains[1] = chains[0][1:], chains[1][1:]
+		chains[0] = chains[0][1:]
+		chains[1] = chains[1][1:]
 	}
 	type completePoint struct {
 		ms   int64

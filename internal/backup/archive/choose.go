@@ -145,7 +145,8 @@ func (a *Archive) chooseForAll(ctx context.Context, c *Choice, generations []*Ge
 		switch {
 		case found && state != nil && a.sameContents(ctx, t, state): // a full copy of an idle cluster is in progress
 		case w.Incomplete:
-			t, found = newer, true
+			t = newer
+			found = true
 		case found:
 			c.Warnings = append(c.Warnings, fmt.Sprintf("newer points, up to %s, are skipped, because they are missing %s: "+
 				"--incomplete takes the newest without those topics", FormatTime(newer.Time()), describeIncomplete(state)))
@@ -163,7 +164,8 @@ func (a *Archive) sameContents(ctx context.Context, t tip, later *format.State) 
 	if err != nil || !maps.EqualFunc(was.Partitions, later.Partitions, func(a, b format.Partition) bool { return a.End == b.End }) {
 		return false
 	}
-	was.Partitions, was.UncommittedTxns = later.Partitions, later.UncommittedTxns
+	was.Partitions = later.Partitions
+	was.UncommittedTxns = later.UncommittedTxns
 	changes := later.ChangesSince(was)
 	return changes.IsEmpty()
 }

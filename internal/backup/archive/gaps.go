@@ -63,7 +63,8 @@ func joinFirst(all []string, separator string) string {
 
 // ChainWith returns the objects that a restore point needs, skipping the gaps that the operator has accepted.
 func (g *Generation) ChainWith(last Point, gaps []Gap) ([]Point, error) {
-	lostHeaders, skippedTopics := make(map[string]bool), make(map[string][]uint64)
+	lostHeaders := make(map[string]bool)
+	skippedTopics := make(map[string][]uint64)
 	for _, gap := range gaps {
 		if gap.Topic == "" {
 			lostHeaders[gap.Object] = true
@@ -127,7 +128,8 @@ func (f *gapFinder) read(ctx context.Context, chain []Point) iter.Seq2[CheckResu
 			c := CheckResult{Point: chain[min(n, len(chain)-1)], Object: o}
 			n++
 			if IsPermanent(err) {
-				c.Damage, err = err, nil
+				c.Damage = err
+				err = nil
 			}
 			for i := 0; o != nil && o.ReadErr != nil && i < len(o.Frames); i++ {
 				c.DamagedTopics = append(c.DamagedTopics, o.Frames[i].Topic)
@@ -144,7 +146,8 @@ func (f *gapFinder) addHeaderGap(object string, before, after Point) {
 	if before.Number > 0 {
 		g.Since = before.Time()
 	}
-	f.gaps, f.runs = append(f.gaps, g), append(f.runs, nil)
+	f.gaps = append(f.gaps, g)
+	f.runs = append(f.runs, nil)
 }
 
 // addBatchGaps records which offsets an object held for each of its damaged topics.
@@ -153,7 +156,8 @@ func (f *gapFinder) addBatchGaps(c CheckResult) {
 	for _, topic := range c.DamagedTopics {
 		if _, has := gaps[topic]; !has && (f.topic == 0 || f.topic == topic) {
 			gaps[topic] = len(f.gaps)
-			f.gaps, f.runs = append(f.gaps, Gap{Object: c.Point.String(), TopicID: topic}), append(f.runs, nil)
+			f.gaps = append(f.gaps, Gap{Object: c.Point.String(), TopicID: topic})
+			f.runs = append(f.runs, nil)
 		}
 	}
 	for _, e := range c.Object.Partitions.Set {
@@ -162,7 +166,8 @@ func (f *gapFinder) addBatchGaps(c CheckResult) {
 			from = was.StoredEnd
 		}
 		if i, damaged := gaps[e.Key.Topic]; damaged && from < e.Value.StoredEnd {
-			f.gaps[i].Ranges, f.runs[i] = append(f.gaps[i].Ranges, Range{e.Key.Partition, from, e.Value.StoredEnd - 1}), append(f.runs[i], e.Value.Run)
+			f.gaps[i].Ranges = append(f.gaps[i].Ranges, Range{e.Key.Partition, from, e.Value.StoredEnd - 1})
+			f.runs[i] = append(f.runs[i], e.Value.Run)
 		}
 		f.partitions[e.Key] = e.Value
 	}
@@ -175,7 +180,8 @@ func (f *gapFinder) relevantGaps(state *format.State) (gaps []Gap) {
 			continue
 		}
 		all := g.Ranges
-		g.Topic, g.Ranges = state.Topics[g.TopicID].Name, nil
+		g.Topic = state.Topics[g.TopicID].Name
+		g.Ranges = nil
 		for n, r := range all {
 			if part := state.Partitions[format.TP{Topic: g.TopicID, Partition: r.Partition}]; part.Run == f.runs[i][n] && r.Last >= part.Start {
 				g.Ranges = append(g.Ranges, Range{r.Partition, max(r.First, part.Start), r.Last})

@@ -40,7 +40,8 @@ func (g *Generation) link() {
 func (g *Generation) orphans() (all []Point) {
 	listed := map[uint64]bool{0: true}
 	for _, p := range g.Points {
-		if listed[p.ID] = true; !listed[p.ParentID] {
+		listed[p.ID] = true
+		if !listed[p.ParentID] {
 			all = append(all, p)
 		}
 	}
@@ -59,7 +60,8 @@ func (g *Generation) dropUnfinished() (dropped []Point) {
 		if !listed {
 			gap = p.Number - 1
 		}
-		if missing[p.ID] = gap; gap > 0 && (p.Complete || p.Number-gap >= format.MaxInFlight) {
+		missing[p.ID] = gap
+		if gap > 0 && (p.Complete || p.Number-gap >= format.MaxInFlight) {
 			lostUpTo = max(lostUpTo, gap)
 		}
 	}
@@ -105,7 +107,8 @@ func (g *Generation) Chain(last Point) ([]Point, error) {
 
 // chain is Chain, but skips an absent parent if accepted returns true for it, and continues with the nearest earlier point.
 func (g *Generation) chain(last Point, accepted func(name string) bool) ([]Point, error) {
-	chain, rest := []Point{last}, g.Points
+	chain := []Point{last}
+	rest := g.Points
 	for at := last; at.Number > 1; chain = append(chain, at) {
 		for len(rest) > 0 && rest[len(rest)-1].Number >= at.Number {
 			rest = rest[:len(rest)-1]

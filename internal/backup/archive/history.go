@@ -68,7 +68,9 @@ func (a *Archive) History(ctx context.Context, generations []*Generation, name s
 				return nil, err
 			}
 			if err != nil && p.Time().After(w.h.damagedAt) {
-				w.h.Damage, w.h.damage, w.h.damagedAt = err.Error(), err, p.Time()
+				w.h.Damage = err.Error()
+				w.h.damage = err
+				w.h.damagedAt = p.Time()
 			}
 		}
 	}
@@ -99,7 +101,10 @@ func (w *historyScan) scanBranch(ctx context.Context, t tip) error {
 		return err
 	}
 	chain = chain[lastSnapshot(chain[:firstUnseen+1]):]
-	from, n, state, s := len(w.observations), -1, new(format.State), observation{topic: new(format.Topic)}
+	from := len(w.observations)
+	n := -1
+	state := new(format.State)
+	s := observation{topic: new(format.Topic)}
 	defer func() { // keep the branch's order even if the clock was temporarily ahead
 		for i := len(w.observations) - 2; i >= from; i-- {
 			w.observations[i].order = min(w.observations[i].order, w.observations[i+1].order)
@@ -116,12 +121,16 @@ func (w *historyScan) scanBranch(ctx context.Context, t tip) error {
 		if o.Name.IsSnapshot() || len(o.Topics.Set)+len(o.Topics.Deleted) > 0 {
 			s.id, s.topic = topicByName(state, w.name)
 		}
-		if w.h.usedHeaderCopy = w.h.usedHeaderCopy || o.ReadErr != nil; !w.seen[o.Name.ID] {
-			s.tip, s.order, s.fullyStored = tip{t.generation, chain[n]}, o.Name.TimeMs, state.FullyStored(s.id)
+		w.h.usedHeaderCopy = w.h.usedHeaderCopy || o.ReadErr != nil
+		if !w.seen[o.Name.ID] {
+			s.tip = tip{t.generation, chain[n]}
+			s.order = o.Name.TimeMs
+			s.fullyStored = state.FullyStored(s.id)
 			s.excluded = state.Excluded[w.name]
 			s.starts = sumOfStartOffsets(state, s.id)
 			s.retention = retentionOf(s.topic, state.Cluster.Defaults)
-			w.seen[o.Name.ID], w.observations = true, append(w.observations, s)
+			w.seen[o.Name.ID] = true
+			w.observations = append(w.observations, s)
 		}
 	}
 	return nil
@@ -139,7 +148,8 @@ func topicByName(s *format.State, name string) (uint64, *format.Topic) {
 func (h *History) incarnation(id uint64) *Incarnation {
 	i := slices.IndexFunc(h.Incarnations, func(l *Incarnation) bool { return l.Topic == id })
 	if i < 0 {
-		i, h.Incarnations = len(h.Incarnations), append(h.Incarnations, &Incarnation{Topic: id})
+		i = len(h.Incarnations)
+		h.Incarnations = append(h.Incarnations, &Incarnation{Topic: id})
 	}
 	return h.Incarnations[i]
 }
@@ -167,13 +177,15 @@ func (h *History) add(previous, s observation) {
 	}
 	l := h.incarnation(s.id)
 	l.losses.note(previous, s, l.lastPoint)
-	if l.lastSeenAt = s.Time(); !s.fullyStored {
+	l.lastSeenAt = s.Time()
+	if !s.fullyStored {
 		return
 	}
 	if l.Points == 0 {
 		l.First = s.Time()
 	}
-	l.Last, l.lastPoint = s.Time(), s.tip
+	l.Last = s.Time()
+	l.lastPoint = s.tip
 	l.Points++
 }
 

@@ -45,7 +45,8 @@ func (a *Archive) reader(ctx context.Context, p Point) reader {
 }
 
 func (a *Archive) open(ctx context.Context, p Point, read reader) (o *format.Object, err error) {
-	if err = store.ErrNotFound; !p.Missing {
+	err = store.ErrNotFound
+	if !p.Missing {
 		o, err = format.Open(p.Name, p.Size, a.Keys, read)
 	}
 	if IsPermanent(err) && p.child != nil {
@@ -105,7 +106,8 @@ func (a *Archive) Frames(ctx context.Context, points []Point, newFilter func(*fo
 					}
 					continue
 				}
-				filter, p := newFilter(o), points[n]
+				filter := newFilter(o)
+				p := points[n]
 				for i, f := range o.Frames {
 					if filter(f.Topic) && !yield(request[Frame]{f.StoredBytes + f.PlainBytes, func(ctx context.Context) (Frame, error) { return a.frame(ctx, p, o, i) }}) {
 						return
@@ -183,7 +185,8 @@ func (a *Archive) check(ctx context.Context, p Point) (c CheckResult, err error)
 	c.Damage = c.Object.ReadErr
 	for i := range c.Object.Frames {
 		if f, err := readFrame(c.Object, i, read); IsPermanent(err) {
-			c.Damage, c.DamagedTopics = cmp.Or(c.Damage, err), append(c.DamagedTopics, f.Topic)
+			c.Damage = cmp.Or(c.Damage, err)
+			c.DamagedTopics = append(c.DamagedTopics, f.Topic)
 		} else if err != nil {
 			return c, err
 		}
@@ -210,7 +213,8 @@ func prefetch[T any](ctx context.Context, maxBytes int64, requests iter.Seq[requ
 		defer wg.Wait()
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		results, memory := make(chan *result, maxConcurrentReads), semaphore.NewWeighted(maxBytes)
+		results := make(chan *result, maxConcurrentReads)
+		memory := semaphore.NewWeighted(maxBytes)
 		wg.Go(func() {
 			defer close(results)
 			for q := range requests {

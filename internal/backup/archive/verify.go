@@ -109,13 +109,15 @@ func (g *Generation) summary(readErrs map[uint64]error) Summary {
 		if !parentListed {
 			problem(&ObjectError{parentPattern(p), store.ErrNotFound})
 		}
-		if intact[p.ID] = parentIntact && !p.Missing && readErrs[p.ID] == nil; p.Missing {
+		intact[p.ID] = parentIntact && !p.Missing && readErrs[p.ID] == nil
+		if p.Missing {
 			problem(&ObjectError{p.String(), store.ErrNotFound})
 			continue
 		} else if readErrs[p.ID] != nil {
 			problem(readErrs[p.ID])
 		}
-		s.Points, s.Bytes = s.Points+1, s.Bytes+p.Size
+		s.Points++
+		s.Bytes += p.Size
 		if intact[p.ID] && p.Complete && s.First.IsZero() {
 			s.First = p.Time()
 		}
@@ -125,7 +127,8 @@ func (g *Generation) summary(readErrs map[uint64]error) Summary {
 	}
 	intactPart := &Generation{validUntilMs: g.validUntilMs, Points: slices.DeleteFunc(slices.Clone(g.Points), func(p Point) bool { return !intact[p.ID] })}
 	if p, found := intactPart.Newest(time.Time{}, true); found {
-		s.Last, s.Branch = p.Time(), Branch(p.Name)
+		s.Last = p.Time()
+		s.Branch = Branch(p.Name)
 	}
 	return s
 }

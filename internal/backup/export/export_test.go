@@ -13,7 +13,6 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/backup/archive"
-	"lockstep/kafkawire"
 )
 
 func must[T any](v T, err error) T {
@@ -54,7 +53,7 @@ func newRecord(offset int64, key, value []byte, headers ...kgo.RecordHeader) *Re
 	for _, h := range headers {
 		payload = kbin.AppendVarintBytes(kbin.AppendVarintString(payload, h.Key), h.Value)
 	}
-	return &Record{Topic: "t", Partition: 1, Offset: offset, Record: kafkawire.Record{TimestampMs: 1000 + offset, Key: key, Value: value, Payload: payload}}
+	return &Record{Topic: "t", Partition: 1, Offset: offset, TimestampMs: 1000 + offset, Key: key, Value: value, Payload: payload}
 }
 
 func awkwardRecords() []*Record {

@@ -150,7 +150,10 @@ func (k *Kafka) checkConfigs(ctx context.Context, topic string) error {
 }
 
 func (k *Kafka) checkEmpty(ctx context.Context, topic string, partitions int32) error {
-	const latest, earliest = -1, -2
+	const (
+		latest   = -1
+		earliest = -2
+	)
 	ends, err := k.sumOfOffsets(ctx, topic, partitions, latest)
 	if err != nil {
 		return err

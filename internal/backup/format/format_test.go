@@ -162,7 +162,7 @@ func FuzzOpen(f *testing.F) {
 				s.Complete()
 			}
 		}
-		o := &Object{Header: Header{Frames: []Frame{{PlainBytes: int64(len(frame))}}}, partCipher: new(partCipher)}
+		o := &Object{Frames: []Frame{{PlainBytes: int64(len(frame))}}, partCipher: new(partCipher)}
 		sections, _ := o.Sections(0, o.partCipher.encrypt(nil, 1, encoder.EncodeAll(frame, nil)))
 		for _, s := range sections {
 			if s.Partition < 0 || slices.ContainsFunc(s.Batches, func(b kafkawire.Batch) bool { return !b.ChecksumOK() }) {

@@ -66,9 +66,11 @@ func Open(name Name, size int64, keys Keys, read func(offset, length int64) ([]b
 		return nil, ErrDamaged
 	}
 	for _, f := range o.Frames {
-		o.frameStarts, end = append(o.frameStarts, end), end+f.StoredBytes
+		o.frameStarts = append(o.frameStarts, end)
+		end += f.StoredBytes
 	}
-	if o.parent = stored.Parent; end != size {
+	o.parent = stored.Parent
+	if end != size {
 		return nil, ErrDamaged
 	}
 	return o, nil
@@ -143,7 +145,8 @@ func (o *Object) Sections(frame int, encrypted []byte) (all []Section, err error
 			if used <= 0 {
 				return nil, ErrDamaged
 			}
-			numbers[i], plain = n, plain[used:]
+			numbers[i] = n
+			plain = plain[used:]
 		}
 		if numbers[0] >= maxPartitions || numbers[2] > uint64(len(plain)) {
 			return nil, ErrDamaged
@@ -155,7 +158,8 @@ func (o *Object) Sections(frame int, encrypted []byte) (all []Section, err error
 			}
 			s.Batches = append(s.Batches, b)
 		}
-		all, plain = append(all, s), plain[numbers[2]:]
+		all = append(all, s)
+		plain = plain[numbers[2]:]
 	}
 	return all, nil
 }

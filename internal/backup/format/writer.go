@@ -109,7 +109,9 @@ func (w *Writer) Reset() (err error) {
 		id = idOf(w.keys[0])
 	}
 	_, _ = rand.Read(salt[:]) // never fails
-	w.frames, w.body, w.plain = nil, w.body[:0], w.plain[:0]
+	w.frames = nil
+	w.body = w.body[:0]
+	w.plain = w.plain[:0]
 	w.partCipher, err = w.keys.partCipher(id, salt)
 	return err
 }
@@ -125,7 +127,8 @@ func (w *Writer) Add(at TP, run uint64, batches []byte, newestMs int64) {
 	for _, n := range []uint64{uint64(at.Partition), run, uint64(len(batches))} {
 		w.plain = binary.AppendUvarint(w.plain, n)
 	}
-	w.plain, w.openFrame.NewestMs = append(w.plain, batches...), max(w.openFrame.NewestMs, newestMs)
+	w.plain = append(w.plain, batches...)
+	w.openFrame.NewestMs = max(w.openFrame.NewestMs, newestMs)
 	if len(w.plain) >= frameBytes/2 {
 		w.closeFrame()
 	}
@@ -141,14 +144,17 @@ func (w *Writer) closeFrame() {
 		w.grow(need)
 	}
 	w.body = w.partCipher.encrypt(w.body, len(w.frames)+1, w.compressed)
-	w.openFrame.StoredBytes, w.openFrame.PlainBytes = int64(len(w.body)-before), int64(len(w.plain))
-	w.frames, w.plain = append(w.frames, w.openFrame), w.plain[:0]
+	w.openFrame.StoredBytes = int64(len(w.body) - before)
+	w.openFrame.PlainBytes = int64(len(w.plain))
+	w.frames = append(w.frames, w.openFrame)
+	w.plain = w.plain[:0]
 }
 
 // grow enlarges the body in one step. Repeated appends would allocate four times its size as garbage.
 func (w *Writer) grow(need int) {
 	if n := len(w.spareBuffers) - 1; n >= 0 && cap(w.spareBuffers[n]) >= need {
-		w.body, w.spareBuffers = append(w.spareBuffers[n][:0], w.body...), slices.Delete(w.spareBuffers, n, n+1)
+		w.body = append(w.spareBuffers[n][:0], w.body...)
+		w.spareBuffers = slices.Delete(w.spareBuffers, n, n+1)
 		return
 	}
 	w.body = slices.Grow(w.body, max(need, ObjectBytes+2*frameBytes)-len(w.body))

@@ -72,7 +72,8 @@ func (r *Restorer) missingRules(ctx context.Context, meta *targetMetadata, req R
 			return all, err
 		}
 	}
-	all.PlanRevision, all.ACLs = planRevision, slices.Collect(maps.Keys(s.ACLs))
+	all.PlanRevision = planRevision
+	all.ACLs = slices.Collect(maps.Keys(s.ACLs))
 	denyFirst := func(acl kafkawire.ACL) int { return cmp.Compare(acl.Permission, int8(kmsg.ACLPermissionTypeDeny)) }
 	slices.SortFunc(all.ACLs, func(a, b kafkawire.ACL) int { return denyFirst(a) - denyFirst(b) })
 	for q, value := range s.Quotas {
@@ -120,7 +121,8 @@ func (r *Restorer) planRules(ctx context.Context, p *Plan, s *format.State, meta
 		if err := r.cfg.Access.CheckDecryptable(u); err != nil {
 			return fmt.Errorf("the user %s: %w; give every node the old cluster's scram.key_file, or pass --without-users", u.User, err)
 		}
-		if rules.Restored = append(rules.Restored, userLine(u)); meta.access.Users[u.User].Deleted {
+		rules.Restored = append(rules.Restored, userLine(u))
+		if meta.access.Users[u.User].Deleted {
 			p.Warnings = append(p.Warnings, userLine(u)+" was deleted in this cluster, and is restored with its old password: "+
 				"--without-users prevents that")
 		}
@@ -143,7 +145,10 @@ func (r *Restorer) planRules(ctx context.Context, p *Plan, s *format.State, meta
 
 // differences lists the cluster's rules that are kept although the restore point has another value or does not have them.
 func (c *targetMetadata) differences(s *format.State, req Request, missing fsm.RestoreAccess) (lines []string) {
-	const directSuffix, newSuffix = ": it was set on a broker directly", ": it is missing from the restore point"
+	const (
+		directSuffix = ": it was set on a broker directly"
+		newSuffix    = ": it is missing from the restore point"
+	)
 	for acl, rule := range c.access.ACLs {
 		if !rule.Deleted && !s.ACLs[acl] {
 			lines = append(lines, aclLine(acl)+newSuffix)
@@ -197,7 +202,8 @@ func (c *targetMetadata) groupTypeConflicts(topic string, offsets []fsm.AdoptedO
 		}
 	}
 	for _, group := range slices.Sorted(maps.Keys(conflicts)) {
-		backupType, currentType := "share", "consumer"
+		backupType := "share"
+		currentType := "consumer"
 		if c.isShareGroup[group] {
 			backupType, currentType = currentType, backupType
 		}
@@ -264,7 +270,8 @@ func splitIntoEntries(all fsm.RestoreAccess) (parts []fsm.RestoreAccess) {
 	bytesLeft := 0
 	entryFor := func(rule any, sameEntry bool) *fsm.RestoreAccess {
 		if bytesLeft <= 0 && !sameEntry {
-			parts, bytesLeft = append(parts, fsm.RestoreAccess{PlanRevision: all.PlanRevision}), rulesEntryBytes
+			parts = append(parts, fsm.RestoreAccess{PlanRevision: all.PlanRevision})
+			bytesLeft = rulesEntryBytes
 		}
 		text, _ := json.Marshal(rule) // cannot fail: the rule was decoded from JSON
 		bytesLeft -= len(text)

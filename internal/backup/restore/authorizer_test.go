@@ -107,7 +107,7 @@ func TestTopicsWaitUntilTheACLsAreInForce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		catalog := fsm.NewGroup(fsm.CatalogGroup).Catalog
 		catalog.Authorizer = fsm.AuthorizerRequired
-		a := &attempt{Restorer: &Restorer{cfg: Config{Access: catalogAccess{catalog: catalog}}}, plan: new(Plan), contents: contents{state: stateWithACLs(deny("*"))}}
+		a := &attempt{Restorer: &Restorer{cfg: Config{Access: catalogAccess{catalog: catalog}}}, plan: new(Plan), state: stateWithACLs(deny("*"))}
 		a.aclsInForceAt = aclsInForceAt(a.plan, a.state, Target{HasOtherBrokers: true})
 
 		began := time.Now()

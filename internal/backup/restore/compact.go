@@ -51,7 +51,8 @@ func (l *lastRecords) add(base int64, records []kafkawire.Record) {
 		}
 		key := hashOf(r.Key)
 		if previous, known := l.byKey[key]; known {
-			l.bytes, l.supersededCount = l.bytes-previous.bytes, l.supersededCount+1
+			l.bytes -= previous.bytes
+			l.supersededCount++
 		}
 		l.byKey[key] = record
 	}
@@ -114,7 +115,9 @@ func (l *lastRecords) indexingLog(keys *int) *Log {
 // findLastRecords finds each key's last record in the topics that have Compact set. It reads from the log start offset even if
 // part of a topic is already restored, so that every attempt chooses the same records.
 func findLastRecords(ctx context.Context, a *archive.Archive, sources []archive.Source, s *format.State, topics []Topic) (map[format.TP]*lastRecords, error) {
-	last, logs, keys := make(map[format.TP]*lastRecords), make(map[format.TP]*Log), 0
+	last := make(map[format.TP]*lastRecords)
+	logs := make(map[format.TP]*Log)
+	keys := 0
 	for _, t := range topics {
 		for n := int32(0); t.Compact && n < t.Partitions; n++ {
 			at := format.TP{Topic: t.ID, Partition: n}
@@ -133,7 +136,8 @@ func (p *Plan) planCompaction(ctx context.Context, a *archive.Archive, sources [
 	for i := range p.Topics {
 		t := &p.Topics[i]
 		compacted := strings.Contains(cmp.Or(t.Config[kafkaconfig.CleanupPolicy], target.Defaults[kafkaconfig.CleanupPolicy]), "compact")
-		if t.Compact = compacted && p.Request.Compact; compacted && !t.Compact {
+		t.Compact = compacted && p.Request.Compact
+		if compacted && !t.Compact {
 			p.CompactableBytes += t.Bytes
 		}
 	}
@@ -150,12 +154,15 @@ func (p *Plan) planCompaction(ctx context.Context, a *archive.Archive, sources [
 		var bytes, offsetGaps int64
 		for n := range t.Partitions {
 			l := last[format.TP{Topic: t.ID, Partition: n}]
-			bytes, offsetGaps = bytes+l.bytes, offsetGaps+min(l.supersededCount, int64(len(l.byKey)))
+			bytes += l.bytes
+			offsetGaps = offsetGaps + min(l.supersededCount, int64(len(l.byKey)))
 		}
 		bytes = min(bytes, t.Bytes) + offsetGaps*offsetGapBytes
 		p.Bytes += bytes - t.Bytes
 		t.Batches = int64(float64(t.Batches)*float64(bytes)/float64(max(1, t.Bytes))) + offsetGaps
-		t.Bytes, t.SupersededBytes, t.ExpiredBytes = bytes, max(0, t.Bytes-bytes), min(t.ExpiredBytes, bytes)
+		t.ExpiredBytes = min(t.ExpiredBytes, bytes)
+		t.SupersededBytes = max(0, t.Bytes-bytes)
+		t.Bytes = bytes
 		superseded += t.SupersededBytes
 	}
 	if superseded > 0 {

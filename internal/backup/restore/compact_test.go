@@ -89,7 +89,7 @@ func TestRefusalNamesCompactIfThatHelps(t *testing.T) {
 	var got []bool
 	for _, policy := range []string{"delete", "compact,delete"} {
 		here := Target{FreeSpace: 100, Defaults: map[string]string{"cleanup.policy": policy}}
-		p := &Plan{Cost: Cost{FreeSpace: here.FreeSpace}, Topics: []Topic{{Bytes: 1000}}}
+		p := &Plan{FreeSpace: here.FreeSpace, Topics: []Topic{{Bytes: 1000}}}
 		if err := p.planCompaction(t.Context(), nil, nil, nil, here); err != nil {
 			t.Fatal(err)
 		}

@@ -77,7 +77,8 @@ func estimateEmptyOffsets(s *format.State, t Topic) (n int64) {
 }
 
 func (t *Topic) setFillerEstimates(s *format.State) {
-	t.Fillers, t.FileFillers = estimateEmptyOffsets(s, *t), 0
+	t.Fillers = estimateEmptyOffsets(s, *t)
+	t.FileFillers = 0
 	if t.keepsGaps() {
 		return
 	}
@@ -90,7 +91,8 @@ func (t *Topic) setFillerEstimates(s *format.State) {
 
 // readsPerTopic returns how many times each stored topic's frames in an object are read to write segment files; see maxOpenLogs.
 func readsPerTopic(o *format.Object, src archive.Source) map[uint64]int64 {
-	reads, counted := make(map[uint64]int64), make(map[format.TP]bool)
+	reads := make(map[uint64]int64)
+	counted := make(map[format.TP]bool)
 	for _, e := range o.Partitions.Set {
 		chunk := format.TP{Topic: e.Key.Topic, Partition: e.Key.Partition / maxOpenLogs}
 		if run, wanted := src.Run(e.Key, e.Value.Run); wanted && e.Value.StoredEnd > run.Start && !counted[chunk] {
@@ -142,7 +144,8 @@ func spaceOf(topics []Topic, asSegments bool) (bytes int64) {
 
 // estimateCost estimates the plan's disk space and duration, and adds warnings.
 func (p *Plan) estimateCost(s *format.State, target Target) {
-	p.Segments, p.CopySegments = target.Segments, target.HasOtherBrokers && target.CopySegments
+	p.Segments = target.Segments
+	p.CopySegments = target.HasOtherBrokers && target.CopySegments
 
 	p.OffsetGap.Seconds = copytime.Work{Fillers: p.OffsetGap.Offsets()}.ByProduce().Seconds()
 
@@ -167,7 +170,8 @@ func (p *Plan) estimateCost(s *format.State, target Target) {
 	// The gaps are written only with the first new records, but must not fill the disks then.
 	p.Space = spaceOf(p.Topics, segmentsEverywhere) + p.OffsetGap.Offsets()/fillerOffsetsPerByte
 	if why := (FreeSpace{target.FullestNode, target.FreeSpace}).shortage(p.Space); why != "" {
-		p.TooLarge, p.Warnings = true, append(p.Warnings, why)
+		p.TooLarge = true
+		p.Warnings = append(p.Warnings, why)
 	}
 }
 

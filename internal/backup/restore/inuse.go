@@ -130,7 +130,8 @@ func folderOf(point string) string {
 
 // newMerge returns nil if nothing was written since the topic of the restore point was deleted.
 func newMerge(chosen format.Name, topic uint64, target Target) *Merge {
-	s, point := target.name, chosen.String()
+	s := target.name
+	point := chosen.String()
 	m := &Merge{Sources: []fsm.RestoreSource{{Topic: topic, First: point, Last: point}}, KafkaID: s.kafkaID}
 	isChosen := func(id uint64, folder string) bool { return id == topic && folder == folderOf(point) }
 	for _, earlier := range s.unfinished {

@@ -71,7 +71,8 @@ func (r *Restorer) appendMarks(ctx context.Context, records []kafkawire.Record) 
 		if err != nil {
 			return 0, err
 		}
-		a, done := broker.Append{Topic: foreigntopics.MarksTopic}, make(chan broker.Result, 1)
+		a := broker.Append{Topic: foreigntopics.MarksTopic}
+		done := make(chan broker.Result, 1)
 		a.Body = raw[copy(a.Head[:], raw):]
 		session.Append(a, func(r broker.Result) { done <- r })
 		select {

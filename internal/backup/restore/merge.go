@@ -194,7 +194,7 @@ func (m *merged) placeGroups() {
 	for at := range positions {
 		o, repeated := m.resumeAt(at, committed)
 		repeats[string(at.Group)] += repeated
-		key := format.GroupTP{Group: at.Group, TP: format.TP{Topic: m.topic, Partition: at.Partition}}
+		key := format.GroupTP{Group: at.Group, Topic: m.topic, Partition: at.Partition}
 		if at.Share {
 			m.state.ShareOffsets[key] = o.Offset
 		} else {

@@ -18,7 +18,7 @@ func spanWith(id uint64, offsets map[format.Bytes]int64, logs ...[2]int64) *arch
 		s.Partitions[format.TP{Topic: id, Partition: int32(n)}] = format.Partition{Start: log[0], End: log[1], FullyStored: true}
 	}
 	for group, offset := range offsets {
-		s.Offsets[format.GroupTP{Group: group, TP: format.TP{Topic: id}}] = format.Offset{Offset: offset}
+		s.Offsets[format.GroupTP{Group: group, Topic: id}] = format.Offset{Offset: offset}
 	}
 	return archive.SpanOf(nil, s, id)
 }

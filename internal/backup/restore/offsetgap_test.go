@@ -88,7 +88,7 @@ func TestRestoreOfRelease150ResumesInsideItsGap(t *testing.T) {
 }
 
 func TestRestoredOffsetsEndWithTheLog(t *testing.T) {
-	at := format.GroupTP{Group: "shop", TP: format.TP{Topic: 1}}
+	at := format.GroupTP{Group: "shop", Topic: 1}
 	s := &format.State{Partitions: map[format.TP]format.Partition{at.TP: {End: 100, ReservedEnd: 1000}},
 		Offsets: map[format.GroupTP]format.Offset{at: {Offset: 150}}, ShareOffsets: map[format.GroupTP]int64{at: 160}}
 	if got := committedOffsets(s)[1]; got[0].Offset != 100 || got[1].Offset != 100 {

@@ -186,14 +186,19 @@ func MakePlan(ctx context.Context, a *archive.Archive, req Request, target Targe
 	} else if err != nil {
 		return nil, nil, err
 	}
-	chain, state, id := chosen.Chain, chosen.State, chosen.TopicID
+	chain := chosen.Chain
+	state := chosen.State
+	id := chosen.TopicID
 	last := chain[len(chain)-1]
 	p := &Plan{ID: strconv.FormatUint(format.NewID(), 16), Request: req, Point: last.String(), Time: last.Time(),
-		Cost: Cost{FreeSpace: target.FreeSpace}}
-	p.Gaps, p.Warnings = chosen.Gaps, chosen.Warnings
+		FreeSpace: target.FreeSpace}
+	p.Gaps = chosen.Gaps
+	p.Warnings = chosen.Warnings
 	ids := []uint64{id}
 	if req.Topic == "" {
-		ids, p.ACLs, p.Quotas = slices.Sorted(maps.Keys(state.Topics)), len(state.ACLs), len(state.Quotas)
+		ids = slices.Sorted(maps.Keys(state.Topics))
+		p.ACLs = len(state.ACLs)
+		p.Quotas = len(state.Quotas)
 		p.Excluded = slices.Sorted(maps.Keys(state.Excluded))
 		if !req.WithoutUsers {
 			p.Users = len(state.Users)

@@ -48,7 +48,8 @@ func Replay(ctx context.Context, a *archive.Archive, sources []archive.Source, s
 }
 
 func replaySource(ctx context.Context, a *archive.Archive, src archive.Source, logs map[format.TP]*Log, onRead func(bytes int64)) error {
-	resumeAt, hasLogs := make(map[format.TP]int64, len(logs)), make(map[uint64]bool)
+	resumeAt := make(map[format.TP]int64, len(logs))
+	hasLogs := make(map[uint64]bool)
 	for at, l := range logs {
 		resumeAt[at] = l.End
 		hasLogs[at.Topic] = true
@@ -117,7 +118,8 @@ func (l *Log) appendSection(section format.Section, run archive.Run) error {
 		}
 
 		binary.BigEndian.PutUint64(b, uint64(b.BaseOffset()+run.Shift)) // the checksum does not cover the base offset
-		it, from := partlog.Of(b), max(l.End, run.Start+run.Shift)
+		it := partlog.Of(b)
+		from := max(l.End, run.Start+run.Shift)
 		if it.End() <= from || it.Base >= end || b.IsControl() {
 			continue
 		}

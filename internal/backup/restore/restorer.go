@@ -177,7 +177,9 @@ func (r *Restorer) Plan(ctx context.Context, req Request) (*Plan, error) {
 		return nil, err
 	}
 	free := r.cfg.FreeSpace(false)
-	target.FreeSpace, target.FullestNode, target.adoptedTopics = free.Bytes, free.Node, meta.adoptedTopics
+	target.FreeSpace = free.Bytes
+	target.FullestNode = free.Node
+	target.adoptedTopics = meta.adoptedTopics
 	target.FinalEnds = meta.finalEnds
 	if target.name, err = r.readName(ctx, req, meta.featureLevel); err != nil {
 		return nil, err
@@ -208,7 +210,8 @@ func (r *Restorer) Plan(ctx context.Context, req Request) (*Plan, error) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	p.Node, r.offeredPlan = r.cfg.Self, p
+	r.offeredPlan = p
+	p.Node = r.cfg.Self
 	return p, nil
 }
 
@@ -241,8 +244,9 @@ func (r *Restorer) Start(ctx context.Context, id string) error {
 		return err
 	}
 	r.log.Info("restoring from the backup", "point", p.Point, "topics", len(p.Topics), "bytes", p.Bytes)
-	r.stop()                          // the previous restore's goroutine
-	r.offeredPlan, p = nil, p.clone() // the caller of Plan may still read it
+	r.stop() // the previous restore's goroutine
+	r.offeredPlan = nil
+	p = p.clone() // the caller of Plan may still read it
 	r.bytes.Store(0)
 	r.begin(p)
 	r.start()
@@ -304,7 +308,8 @@ func (r *Restorer) Progress() Progress {
 
 // SecondsLeft estimates the remaining time of the restore, with segment files or with Produce. It is 0 if none is running.
 func (r *Restorer) SecondsLeft(asSegments bool) (seconds float64) {
-	plan, p := r.shown.Load(), r.Progress()
+	plan := r.shown.Load()
+	p := r.Progress()
 	if plan == nil || p.Total == 0 {
 		return 0
 	}

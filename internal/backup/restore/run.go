@@ -24,8 +24,9 @@ import (
 )
 
 const (
-	minPause, maxPause = 200 * time.Millisecond, 30 * time.Second
-	spacePollInterval  = 200 * time.Millisecond
+	minPause          = 200 * time.Millisecond
+	maxPause          = 30 * time.Second
+	spacePollInterval = 200 * time.Millisecond
 	// topicsAtOnce is how many topics are created, or adopted, concurrently.
 	topicsAtOnce = 8
 )
@@ -50,7 +51,8 @@ func (r *Restorer) run(ctx context.Context, p *Plan) {
 		if err == nil || errors.Is(err, errNameTaken) || errors.Is(err, errDeletedByOther) || errors.Is(err, errPauseTooLong) {
 			last := Progress{Plan: p.ID, Total: p.totalBytes(), Done: err == nil}
 			if err != nil {
-				last.Problem, last.Permanent = err.Error(), true
+				last.Problem = err.Error()
+				last.Permanent = true
 			}
 			if err = r.end(ctx, p, last); err == nil {
 				r.log.Info("the restore has ended", "point", p.Point, "topics", len(p.Topics), "problem", last.Problem)
@@ -100,7 +102,8 @@ func (r *Restorer) try(ctx context.Context, p *Plan) error {
 	state := c.state
 	a := &attempt{Restorer: r, plan: p, contents: *c, offsets: committedOffsets(state)}
 	if len(p.FinishedTopics) == 0 {
-		if a.groupConfigs = groupConfigs(p, state); p.Request.Topic == "" {
+		a.groupConfigs = groupConfigs(p, state)
+		if p.Request.Topic == "" {
 			err = r.restoreAccess(ctx, p, state)
 		}
 		if err != nil {
@@ -245,7 +248,9 @@ func committedOffsets(s *format.State) map[uint64][]fsm.AdoptedOffset {
 }
 
 func (a *attempt) adopt(ctx context.Context, t Topic) error {
-	r, p, s := a.Restorer, a.plan, a.state
+	r := a.Restorer
+	p := a.plan
+	s := a.state
 	restored := adopt.Restored{Name: t.Name, Point: p.Point, Config: t.Config, GroupConfigs: a.groupConfigs,
 		Epochs: s.Topics[t.ID].Epochs, Factor: s.Topics[t.ID].ReplicationFactor}
 	restored.Offsets = withAddedPartitions(a.offsets[t.ID], s.Topics[t.ID].Partitions, t.Partitions)

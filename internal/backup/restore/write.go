@@ -115,7 +115,8 @@ func (a *attempt) produce(ctx context.Context, topics []partialTopic, last map[f
 	for _, t := range topics {
 		a.bytes.Add(-t.space(false))
 		for n := range t.Partitions {
-			at, session := t.tp(n), out.sessions[len(logs)%len(out.sessions)]
+			at := t.tp(n)
+			session := out.sessions[len(logs)%len(out.sessions)]
 			a.bytes.Add(min(t.ends[n], a.state.Partitions[at].Start) / fillerOffsetsPerByte)
 			logs[at] = a.newLog(ctx, t.Topic, t.ends[n], last[at], func(it partlog.Item) error {
 				if it.Kind == partlog.Filler && a.shouldStartOver(t) {

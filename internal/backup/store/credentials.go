@@ -93,7 +93,8 @@ func readCredentials(file string) (aws.Credentials, error) {
 	if err != nil {
 		return aws.Credentials{}, fmt.Errorf("backup.s3.credentials_file: %w", err)
 	}
-	profiles, name := map[string]map[string]string{}, "default"
+	profiles := map[string]map[string]string{}
+	name := "default"
 	for line := range strings.Lines(strings.TrimPrefix(string(text), "\ufeff")) {
 		line = strings.TrimPrefix(strings.TrimSpace(line), "export ")
 		key, value, isAssignment := strings.Cut(line, "=")

@@ -112,13 +112,15 @@ type observations struct {
 func (s *observations) recordObject(version, expiration *string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.hasVersion, s.hasExpiry = isVersion(version), aws.ToString(expiration) != ""
+	s.hasVersion = isVersion(version)
+	s.hasExpiry = aws.ToString(expiration) != ""
 }
 
 func (s *observations) recordDeletion(marker *bool, version *string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.sawDeletion, s.leftMarker = true, aws.ToBool(marker) || isVersion(version)
+	s.sawDeletion = true
+	s.leftMarker = aws.ToBool(marker) || isVersion(version)
 }
 
 func isVersion(id *string) bool { return id != nil && *id != "" && *id != "null" }

@@ -39,13 +39,15 @@ func newS3(name, prefix string, cfg configs.S3) *bucket {
 	region := cmp.Or(cfg.Region, "us-east-1")
 	o := s3.Options{Region: region, Credentials: aws.NewCredentialsCache(&credentials{cfg: cfg, region: region}),
 		HTTPClient: awshttp.NewBuildableClient().WithTimeout(requestTimeout).WithTransportOptions(func(t *http.Transport) {
-			t.MaxIdleConns, t.MaxIdleConnsPerHost = idleConnections, idleConnections
+			t.MaxIdleConns = idleConnections
+			t.MaxIdleConnsPerHost = idleConnections
 		}),
 		// Some S3-compatible stores reject the checksums that the SDK adds by default.
 		RequestChecksumCalculation: aws.RequestChecksumCalculationWhenRequired,
 		ResponseChecksumValidation: aws.ResponseChecksumValidationWhenRequired}
 	if cfg.Endpoint != "" {
-		o.BaseEndpoint, o.UsePathStyle = &cfg.Endpoint, !cfg.VirtualHost
+		o.BaseEndpoint = &cfg.Endpoint
+		o.UsePathStyle = !cfg.VirtualHost
 	}
 	return &bucket{client: s3.New(o), name: name, prefix: strings.Trim(prefix, "/")}
 }

@@ -247,7 +247,8 @@ func (x *examination) testProducer(end int64, passedBefore bool) (reason string,
 			return fmt.Sprintf("%s: it %s", test.what, describe(r)), nil
 		}
 	}
-	x.e.next, x.e.lost = next+testedBatches, 0
+	x.e.next = next + testedBatches
+	x.e.lost = 0
 	return "", nil
 }
 

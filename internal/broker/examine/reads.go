@@ -21,7 +21,8 @@ func (x *examination) testReads() (d broker.ReadDefects, err error) {
 	}
 	// No record has tomorrow's timestamp, so the right result is offset -1, for which OffsetAt returns ErrMalformed.
 	_, err = x.reader.OffsetAt(ctx, broker.ScratchTopic, x.e.partition, time.Now().AddDate(0, 0, 1).UnixMilli())
-	if d.NoTimeSearch = err == nil; broker.IsPermanent(err) {
+	d.NoTimeSearch = err == nil
+	if broker.IsPermanent(err) {
 		return d, nil
 	}
 	return d, err

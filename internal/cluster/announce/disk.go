@@ -97,7 +97,8 @@ func RefusesRecords(group uint32, announced map[int32]*Announcement) bool {
 			leader = *g
 		}
 	}
-	running, low := 0, 0
+	running := 0
+	low := 0
 	for id, a := range announced {
 		if !a.Broker.Up || a.Groups[group].Role == RoleAway || leader.Servers != nil && !leader.Servers[id] {
 			continue

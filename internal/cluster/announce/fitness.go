@@ -19,7 +19,8 @@ func (a *Announcement) Fitness() *fitness.Node {
 	for i := range a.Groups {
 		rep := &a.Groups[i]
 		if n.Incomplete == 0 {
-			n.Incomplete, n.IncompleteGroup = rep.Table.Damaged(), uint32(i)
+			n.Incomplete = rep.Table.Damaged()
+			n.IncompleteGroup = uint32(i)
 		}
 		n.RecentlyLate = n.RecentlyLate || rep.Pace.RecentlyLate
 	}
@@ -45,7 +46,8 @@ func (a *Announcement) Replica(group uint32) fitness.Replica {
 func (a *Announcement) AsLeader(g *raftnode.Group) fitness.Leader {
 	l := fitness.Leader{Replica: a.Replica(g.ID)}
 	l.Applied = g.Log().Applied().Get()
-	if l.AppliedBefore = l.Applied; a != nil {
+	l.AppliedBefore = l.Applied
+	if a != nil {
 		l.AppliedBefore = a.Groups[g.ID].Pace.AppliedBefore
 	}
 	return l

@@ -140,7 +140,8 @@ func AnnouncedLeader(group uint32, announced map[int32]*Announcement) (leader in
 			continue
 		}
 		if rep := &a.Groups[group]; rep.Leading && (report == nil || rep.Term > report.Term) {
-			leader, report = id, rep
+			leader = id
+			report = rep
 		}
 	}
 	return leader, report
@@ -164,7 +165,8 @@ func DueIndex(group uint32, announced map[int32]*Announcement) uint64 {
 	var due, newest uint64
 	for _, a := range announced {
 		if rep := &a.Groups[group]; rep.Role != RoleAway {
-			due, newest = max(due, rep.DueIndex), max(newest, rep.AppliedIndex)
+			due = max(due, rep.DueIndex)
+			newest = max(newest, rep.AppliedIndex)
 		}
 	}
 	return cmp.Or(due, newest)

@@ -14,7 +14,8 @@ import (
 func CommonFeatureLevel(n *raftnode.Node, nodes map[int32]*fsm.CatalogNode, announced map[int32]*Announcement) (level int, why string) {
 	level = fsm.FeatureLevel
 	for _, id := range n.ListedNodes(nodes) {
-		a, known := announced[id], nodes[id]
+		a := announced[id]
+		known := nodes[id]
 		switch {
 		case known != nil && known.State == fsm.NodeAwaited:
 		case a == nil && known == nil && !n.KnowsIncarnation(id):
@@ -23,7 +24,8 @@ func CommonFeatureLevel(n *raftnode.Node, nodes map[int32]*fsm.CatalogNode, anno
 		case a.Stopping:
 			return 0, "node " + itoa(id) + " is stopping, and may come back with an older build"
 		case a.FeatureLevel < level:
-			level, why = a.FeatureLevel, "node "+itoa(id)+" runs an older build: "+a.Version
+			level = a.FeatureLevel
+			why = "node " + itoa(id) + " runs an older build: " + a.Version
 		}
 	}
 	return level, why

@@ -11,13 +11,17 @@ func (a *Announcement) Rejection(peer int32) finding.Reason {
 }
 
 // SetReason sets what Reason returns.
-func (a *Announcement) SetReason(why finding.Reason) { a.ProblemKind, a.Problem = why.Kind, why.Text }
+func (a *Announcement) SetReason(why finding.Reason) {
+	a.ProblemKind = why.Kind
+	a.Problem = why.Text
+}
 
 // SetRejections sets what Rejection returns.
 func (a *Announcement) SetRejections(rejected map[int32]finding.Reason) {
 	a.RejectedKinds = make(map[int32]finding.Kind, len(rejected))
 	a.RejectedPeers = make(map[int32]string, len(rejected))
 	for id, why := range rejected {
-		a.RejectedKinds[id], a.RejectedPeers[id] = why.Kind, why.Text
+		a.RejectedKinds[id] = why.Kind
+		a.RejectedPeers[id] = why.Text
 	}
 }

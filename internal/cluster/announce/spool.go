@@ -28,7 +28,8 @@ func HeldForSpool(group uint32, node int32, announced map[int32]*Announcement) [
 	}
 
 	return slices.DeleteFunc(slices.Clone(full), func(tp fsm.TP) bool {
-		voters, withRoom := 0, 0
+		voters := 0
+		withRoom := 0
 		for id, votes := range leader.Servers {
 			if !votes {
 				continue

@@ -28,7 +28,8 @@ func (rep GroupReport) MarshalJSONTo(enc *jsontext.Encoder) error {
 	if rep.forRelease15 {
 		w.fieldsOfRelease15 = rep.asRelease15()
 	}
-	w.Shared.PaceReport, w.Shared.GroupLogReport = rep.Pace, rep.Log
+	w.Shared.PaceReport = rep.Pace
+	w.Shared.GroupLogReport = rep.Log
 	return json.MarshalEncode(enc, w)
 }
 
@@ -39,7 +40,8 @@ func (rep *GroupReport) UnmarshalJSONFrom(dec *jsontext.Decoder) error {
 		return err
 	}
 	*rep = GroupReport(w.groupReportFields)
-	rep.Pace, rep.Log = w.Shared.PaceReport, w.Shared.GroupLogReport
+	rep.Pace = w.Shared.PaceReport
+	rep.Log = w.Shared.GroupLogReport
 	rep.forRelease15 = w.Missing != nil // it may be relayed to such a node
 	if w.Table != nil {
 		rep.Table = *w.Table

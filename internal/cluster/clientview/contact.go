@@ -83,7 +83,8 @@ func (pb *Publisher) inSync(ids []int32, leader int32, known, direct map[int32]*
 
 // logContact logs when this node loses or regains contact with a majority. The first contact after start is not logged.
 func (pb *Publisher) logContact(old, now *proxy.View) {
-	was, is := old.Contact == proxy.CutOff, now.Contact == proxy.CutOff
+	was := old.Contact == proxy.CutOff
+	is := now.Contact == proxy.CutOff
 	switch {
 	case is && !was:
 		pb.wasCutOff = true
@@ -96,16 +97,20 @@ func (pb *Publisher) logContact(old, now *proxy.View) {
 
 // addGroups adds the leaders and replicas of all groups to the Metadata view that is being built.
 func (pb *Publisher) addGroups(s *Published, from *topicInputs, places map[uint32]*fsm.Placement, last, known map[int32]*announce.Announcement) {
-	v, direct, cutOff := s.View, pb.monitor.Announcements(), !pb.hearsMajority(known)
+	v := s.View
+	direct := pb.monitor.Announcements()
+	cutOff := !pb.hearsMajority(known)
 	for _, g := range pb.node.Groups() {
 		leader, report := pb.groupLeader(g, places[g.ID], known)
 		if report != nil && superseded(g, report) {
-			leader, report = -1, nil
+			leader = -1
+			report = nil
 		}
 		s.Leaders = append(s.Leaders, leader)
 		if g.ID == fsm.CatalogGroup {
 			followed := leader
-			if v.Contact = pb.contact(known, leader); v.Contact != proxy.InTouch {
+			v.Contact = pb.contact(known, leader)
+			if v.Contact != proxy.InTouch {
 				followed = -1
 			}
 			v.CatalogReady = pb.catalogSeen.reached(followed, report, g.Log().Applied().Get()) && g.Divergence() == nil
@@ -121,7 +126,8 @@ func (pb *Publisher) addGroups(s *Published, from *topicInputs, places map[uint3
 			replicas = from.placedReplicas(p, report)
 		}
 		v.Replicas = max(v.Replicas, int32(len(replicas)))
-		from.leaders, from.groupISR = append(from.leaders, leader), append(from.groupISR, isr)
+		from.leaders = append(from.leaders, leader)
+		from.groupISR = append(from.groupISR, isr)
 		from.terms = append(from.terms, pb.shownTerm(g, report))
 		from.groupReplicas = append(from.groupReplicas, preferredFirst(replicas, int(g.ID)))
 		from.full = append(from.full, announce.RefusesRecords(g.ID, known))

@@ -29,8 +29,10 @@ func (pub *Published) same(old *Published) bool {
 	if old == nil || pub.heard != old.heard || pub.topics != old.topics || !slices.Equal(pub.Leaders, old.Leaders) {
 		return false
 	}
-	a, b := *pub.View, *old.View
-	a.Topics, b.Topics = proxy.Topics{}, proxy.Topics{} // compared above, and too many to compare here
+	a := *pub.View
+	b := *old.View
+	a.Topics = proxy.Topics{}
+	b.Topics = proxy.Topics{} // compared above, and too many to compare here
 	return reflect.DeepEqual(a, b)
 }
 

@@ -116,7 +116,8 @@ func (pb *Publisher) publishLoop(ctx context.Context) {
 	expiry := time.NewTimer(announce.Lifetime)
 	defer expiry.Stop()
 	for {
-		begin, confirmed := time.Now(), pb.suspension.confirmedCount()
+		begin := time.Now()
+		confirmed := pb.suspension.confirmedCount()
 		s := pb.buildView()
 		if old := pb.published.Get(); !s.same(old) {
 			pb.logContact(old.View, s.View)

@@ -17,12 +17,14 @@ func (pb *Publisher) Quorum() proxy.Quorum {
 	if report == nil {
 		return q
 	}
-	q.Term, q.Commit = report.Term, report.CommitIndex
+	q.Term = report.Term
+	q.Commit = report.CommitIndex
 	last := pb.monitor.LastAnnouncements()
 	for _, id := range slices.Sorted(maps.Keys(report.Servers)) {
 		member := proxy.QuorumMember{Node: id}
 		if a := last[id]; a != nil && int(fsm.CatalogGroup) < len(a.Groups) {
-			member.Commit, member.LastAnnouncement = a.Groups[fsm.CatalogGroup].CommitIndex, a.Receipt.At
+			member.Commit = a.Groups[fsm.CatalogGroup].CommitIndex
+			member.LastAnnouncement = a.Receipt.At
 			member.CaughtUp = member.Commit >= report.CommitIndex
 		}
 		if report.Servers[id] {

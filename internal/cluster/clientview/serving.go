@@ -14,7 +14,8 @@ func (pb *Publisher) AboutToLead(p proxy.TopicPartition) bool {
 	if g == nil || !pb.monitor.IsRunning() {
 		return false
 	}
-	l, tp := g.Leading.Get(), fsm.TP(p)
+	l := g.Leading.Get()
+	tp := fsm.TP(p)
 	if l == nil {
 		return false
 	}

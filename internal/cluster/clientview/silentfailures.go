@@ -21,7 +21,8 @@ type silentFailures struct {
 // that ask earlier wait out their backoff.
 func (pb *Publisher) countSilentFailures(s *Published, last, announced map[int32]*announce.Announcement) {
 	f := &pb.silent
-	heard, pending := make(map[int32]bool), make(map[int32]bool)
+	heard := make(map[int32]bool)
+	pending := make(map[int32]bool)
 	for _, n := range s.View.Nodes {
 		switch a := announced[n.ID]; {
 		case s.View.Contact == proxy.CutOff, n.ID == pb.cfg.Self:
@@ -39,6 +40,7 @@ func (pb *Publisher) countSilentFailures(s *Published, last, announced map[int32
 		clear(pending)
 	}
 
-	f.heard, f.pending = heard, pending
+	f.heard = heard
+	f.pending = pending
 	s.View.SilentFailures = f.count
 }

@@ -39,7 +39,8 @@ func (pb *Publisher) previousSettings(t *fsm.CatalogTopic) func(int32) (map[stri
 	return func(partition int32) (config map[string]string, before bool) {
 		pb.node.Group(t.Groups[partition]).Read(func(g *fsm.Group) {
 			if o := g.Topics[t.ID]; o != nil && o.Revision < t.Revision {
-				config, before = o.Config, true
+				config = o.Config
+				before = true
 			}
 		})
 		return config, before
@@ -48,7 +49,8 @@ func (pb *Publisher) previousSettings(t *fsm.CatalogTopic) func(int32) (map[stri
 
 func (in *topicInputs) buildTopic(t *fsm.CatalogTopic) *proxy.Topic {
 	out := &proxy.Topic{ID: t.ID, KafkaID: t.KafkaID(in.seed), Name: t.Name, Config: t.Config, Partitions: make([]proxy.Partition, t.Opened)}
-	out.EpochOffset, out.Imported = t.EpochOffset, t.Adopted != nil
+	out.EpochOffset = t.EpochOffset
+	out.Imported = t.Adopted != nil
 	out.Recreated = t.Recreated
 	if t.KnownAs != nil {
 		out.Epochs = t.KnownAs.Epochs

@@ -35,7 +35,8 @@ func (pb *Publisher) buildView() *Published {
 	announced, expires := announce.Unexpired(last)
 	s := &Published{expires: expires, heard: len(pb.monitor.Announcements())}
 	v := &proxy.View{ClusterID: pb.cfg.ClusterID, Self: pb.cfg.Self, MetadataVersion: metadataVersion(last)}
-	s.View, s.unconfirmed = v, sync.OnceValue(func() *proxy.View { return withoutOwnLeaders(v) })
+	s.View = v
+	s.unconfirmed = sync.OnceValue(func() *proxy.View { return withoutOwnLeaders(v) })
 	from := topicInputs{held: heldForSpools(announced)}
 	var nodes []*fsm.CatalogNode
 	var places map[uint32]*fsm.Placement
@@ -44,13 +45,16 @@ func (pb *Publisher) buildView() *Published {
 	pb.node.Catalog().Read(func(g *fsm.Group) {
 		from.catalogInputs, changed = pb.catalog.read(g.Catalog)
 		nodes = slices.Collect(maps.Values(g.Catalog.Nodes))
-		places, v.Adoption = g.Catalog.Placements, pb.adoption(g.Catalog)
+		places = g.Catalog.Placements
+		v.Adoption = pb.adoption(g.Catalog)
 		level = g.Catalog.FeatureLevel
-		v.Transactions, v.NoTransactions = g.Catalog.Transactions.On, g.Catalog.Transactions.WhyOff
+		v.Transactions = g.Catalog.Transactions.On
+		v.NoTransactions = g.Catalog.Transactions.WhyOff
 		v.SecondProtocol = level >= fsm.SecondProtocolLevel
 	})
 	anyID := from.seed.ID(0)
-	v.Adoption.OwnIDPrefix, v.Adoption.DeletedIDs = [8]byte(anyID[:8]), pb.catalog.deletedIDs
+	v.Adoption.OwnIDPrefix = [8]byte(anyID[:8])
+	v.Adoption.DeletedIDs = pb.catalog.deletedIDs
 	pb.addNodes(v, &from, nodes, places, announced)
 	pb.addGroups(s, &from, places, last, announced)
 	pb.addWitness(s, &from, nodes)
@@ -63,7 +67,9 @@ func (pb *Publisher) buildView() *Published {
 	}
 	pb.lastTopics = from.build(pb.lastTopics, changed, pb.previousSettings)
 	v.Adoption.Waiting = withOpening(v.Adoption.Waiting, pb.catalog.adopting)
-	s.topics, v.Topics, v.Growing = pb.lastTopics, pb.lastTopics.topics, pb.catalog.growing
+	s.topics = pb.lastTopics
+	v.Topics = pb.lastTopics.topics
+	v.Growing = pb.catalog.growing
 	pb.addStart(s, nodes, announced)
 	return s
 }

@@ -30,7 +30,8 @@ func (v *visibility) update(id int32, up bool, now time.Time) bool {
 		v.nodes[id] = n
 	}
 	if n.up != up {
-		n.up, n.since = up, now
+		n.up = up
+		n.since = now
 	}
 	switch {
 	case !n.wasUp: // a broker that was never up gets no grace period

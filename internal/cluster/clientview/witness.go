@@ -14,11 +14,13 @@ import (
 // addWitness applies these rules to the view that is being built. Call it after addGroups.
 func (pb *Publisher) addWitness(s *Published, from *topicInputs, nodes []*fsm.CatalogNode) {
 	from.witness = slices.ContainsFunc(nodes, func(n *fsm.CatalogNode) bool { return n.Witness && n.Returns() })
-	witness, excused := pb.node.Witness(), pb.node.Excused()
+	witness := pb.node.Witness()
+	excused := pb.node.Excused()
 	member := slices.ContainsFunc(nodes, func(n *fsm.CatalogNode) bool {
 		return n.ID == witness && (n.State == fsm.NodeMember || n.State == fsm.NodeLeaving)
 	})
-	if from.witness = from.witness || member; from.witness {
+	from.witness = from.witness || member
+	if from.witness {
 		s.View.Witness = true
 		s.View.Replicas++
 	}
@@ -30,7 +32,8 @@ func (pb *Publisher) addWitness(s *Published, from *topicInputs, nodes []*fsm.Ca
 	counts := member && len(excused) == 0 && announce.CanVote(a) && !pb.monitor.Gone(witness)
 	for g, leader := range from.leaders {
 		if leader == witness {
-			s.Leaders[g], from.leaders[g] = -1, -1
+			s.Leaders[g] = -1
+			from.leaders[g] = -1
 		}
 		// Any active role counts: the reported role may date from an election that has just ended.
 		from.witnessed = append(from.witnessed, counts && slices.Contains([]string{"follower", "candidate", "leader"}, a.Groups[g].Role))

@@ -33,7 +33,8 @@ func (c *Controller) reviewAuthorizer(ctx context.Context) {
 
 func (c *Controller) nextAuthorizer(now fsm.Authorizer, known map[int32]*announce.Announcement) fsm.Authorizer {
 	brokers := announce.CompareAuthorizers(c.node, known)
-	with, without := len(brokers.With), len(brokers.Without)
+	with := len(brokers.With)
+	without := len(brokers.Without)
 	all := with + without + len(brokers.Unknown)
 
 	switch {

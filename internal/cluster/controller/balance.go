@@ -118,14 +118,16 @@ func (b *balancer) noteHealthy(since map[int32]time.Time) {
 // transferTarget returns which node should take over the group's leadership, and why.
 func (b *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, healthySince map[int32]time.Time) transfer {
 	announced := b.view.Announcements()
-	s, self := b.succession(g, announced, healthySince), "node "+itoa(b.cfg.Self)
+	s := b.succession(g, announced, healthySince)
+	self := "node " + itoa(b.cfg.Self)
 	if b.stopping.Load() {
 		return planned(s.best(fitness.Leave), self+" stops")
 	}
 	if b.leaving() {
 		return planned(s.best(fitness.Leave), self+" leaves the cluster")
 	}
-	own, mine := b.cfg.Broker(), announced[b.cfg.Self]
+	own := b.cfg.Broker()
+	mine := announced[b.cfg.Self]
 	if !own.Up && time.Since(own.Since) > b.cfg.UnreachableAfter {
 		return unplanned(s.best(fitness.Leave), "the broker of "+self+" is unreachable")
 	}

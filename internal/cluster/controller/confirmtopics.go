@@ -110,11 +110,13 @@ func (c *Controller) unconfirmedTopics(ctx context.Context, index uint64, topics
 		asking.Go(func() { responses <- c.askToConfirm(ctx, id, index, topics) })
 	}
 
-	missing, independent := make(map[uint64][]int32), make(map[uint64]int)
+	missing := make(map[uint64][]int32)
+	independent := make(map[uint64]int)
 	for _, t := range topics {
 		missing[t.ID] = voters
 	}
-	absent, majority := c.cfg.AbsentVoters(), quorum.Majority(len(voters))
+	absent := c.cfg.AbsentVoters()
+	majority := quorum.Majority(len(voters))
 	isPresent := func(id int32) bool { return !slices.Contains(absent, id) }
 	for n := 0; n < len(voters) && len(missing) > 0; n++ {
 		r := <-responses

@@ -22,7 +22,8 @@ type contacts struct {
 
 func (c *contacts) note(self int32, known map[int32]*announce.Announcement, now time.Time) {
 	if c.count == nil {
-		c.betterSince, c.worseAt = make(map[int32]time.Time), make(map[int32]time.Time)
+		c.betterSince = make(map[int32]time.Time)
+		c.worseAt = make(map[int32]time.Time)
 	}
 	c.count = announce.Contacts(known)
 	maps.DeleteFunc(c.betterSince, func(id int32, _ time.Time) bool { return c.count[id] <= c.count[self] })
@@ -52,7 +53,8 @@ func (b *balancer) betterConnected(g *raftnode.Group) int32 {
 	s := b.succession(g, b.view.Known(), nil)
 	for i := range s.candidates {
 		it := &s.candidates[i]
-		it.Contacts, it.MoreContactsSince = k.count[it.ID], k.betterSince[it.ID]
+		it.Contacts = k.count[it.ID]
+		it.MoreContactsSince = k.betterSince[it.ID]
 	}
 	return s.best(fitness.BetterConnected)
 }

@@ -134,7 +134,8 @@ func New(cfg Config, n *raftnode.Node, a Applier, v View, requests Proposer) *Co
 		balancer:         &balancer{links: l},
 		rebuilder:        &rebuilder{links: l, rebuilds: newRebuilds()},
 		refusalResolver:  &refusalResolver{links: l, refusals: refusals{byPeers: make(map[fsm.TP]peerRefusal), truncations: make(map[fsm.TP]apply.Batch)}}}
-	c.topics.claimed, c.topics.ended = make(map[uint64]struct{}), make(chan struct{}, 1)
+	c.topics.claimed = make(map[uint64]struct{})
+	c.topics.ended = make(chan struct{}, 1)
 	c.handleMembers(n)
 	n.HandleNonMembers(transport.MethodReplace, c.handleReplace)
 	return c

@@ -60,12 +60,14 @@ func (c *Controller) ExchangeReadiness(ctx context.Context) (s ExchangeReadiness
 		case id == c.cfg.Self:
 			s.Drained = n.Drained
 		case n.State == fsm.NodeMember:
-			if s.Brokers = append(s.Brokers, id); n.Drained {
+			s.Brokers = append(s.Brokers, id)
+			if n.Drained {
 				s.DrainedOthers = append(s.DrainedOthers, id)
 			}
 		}
 	}
-	if s.Changing = strings.Join(pendingChanges(nodes), ", "); nodes[c.cfg.Self] == nil || !c.node.Member() {
+	s.Changing = strings.Join(pendingChanges(nodes), ", ")
+	if nodes[c.cfg.Self] == nil || !c.node.Member() {
 		s.Changing = fmt.Sprintf("node %d is not a member yet", c.cfg.Self)
 	}
 	var names []string
@@ -275,7 +277,8 @@ func (c *Controller) verifyTopicsOnce(ctx context.Context, since time.Time, who 
 		if err != nil && !errors.Is(err, errNotHeld) {
 			return fmt.Errorf("topic %s: %w", t.Name, err)
 		}
-		byTopic[t.ID], all = local, append(all, local...)
+		byTopic[t.ID] = local
+		all = append(all, local...)
 	}
 
 	asked := who(all)

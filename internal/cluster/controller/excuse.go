@@ -61,7 +61,8 @@ func (c *Controller) checkExcuse(id int32, known map[int32]*announce.Announcemen
 		n := nodes[other]
 		return other == id || n.State != fsm.NodeMember || n.Witness || n.Excused
 	})
-	n, bad := nodes[id], c.unfit(c.withoutWrittenOff(others, known), known)
+	n := nodes[id]
+	bad := c.unfit(c.withoutWrittenOff(others, known), known)
 	if n == nil || n.Witness || n.Excused || fsm.WitnessOf(nodes) == 0 || len(others) == 0 || len(bad) < len(others) {
 		return nil // safe, or the catalog will reject the request with a better reason
 	}
@@ -83,7 +84,8 @@ type excuses struct {
 func (c *Controller) reviewExcuses(ctx context.Context, e *excuses) {
 	_, nodes := c.node.CatalogNodes()
 	for _, id := range c.node.Excused() {
-		n, known := nodes[id], c.view.Known()
+		n := nodes[id]
+		known := c.view.Known()
 		if n == nil || !e.noteApplied(len(c.node.Groups()), known) {
 			continue
 		}
@@ -114,7 +116,8 @@ func (e *excuses) noteApplied(groups int, known map[int32]*announce.Announcement
 		}
 		applied[g] = leader.AppliedIndex
 	}
-	e.applied, e.appliedAt = applied, time.Now()
+	e.applied = applied
+	e.appliedAt = time.Now()
 	return true
 }
 
@@ -152,7 +155,9 @@ func excusedNodeCaughtUp(n *fsm.CatalogNode, a *announce.Announcement, applied [
 func (c *Controller) excuseAtLimit(ctx context.Context, e *excuses) {
 	id := nodeBlockingProducers(len(c.node.Groups()), c.view.Known())
 	if id != e.waitedFor {
-		e.waitedFor, e.waitingSince, e.logged = id, time.Now(), ""
+		e.waitedFor = id
+		e.waitingSince = time.Now()
+		e.logged = ""
 	}
 	if id == 0 || time.Since(e.waitingSince) < excuseAfter {
 		return

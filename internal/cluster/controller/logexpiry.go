@@ -72,7 +72,8 @@ func (l *links) durableOnAllBrokers(g *raftnode.Group) (index uint64, slowest in
 			return 0, id
 		}
 		if durable := a.Groups[g.ID].DurableIndex; slowest == 0 || durable < index {
-			index, slowest = durable, id
+			index = durable
+			slowest = id
 		}
 	}
 	return index, slowest

@@ -93,7 +93,8 @@ func (c *Controller) ForgetLostBatches(ctx context.Context, l fsm.Loss) error {
 	followed := false
 	g.Read(func(s *fsm.Group) {
 		if p := s.Partitions[l.TP]; p != nil && p.NextOffset > l.To {
-			followed, l.To = !p.HadTransactions(), p.NextOffset
+			followed = !p.HadTransactions()
+			l.To = p.NextOffset
 		}
 	})
 	if followed {

@@ -8,7 +8,6 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/cluster/clientview"
 	"lockstep/internal/replica/apply"
-	"lockstep/internal/replica/repair"
 	"lockstep/internal/replica/replicastate"
 	"lockstep/internal/testkit/clustertest"
 )
@@ -28,7 +27,7 @@ func TestAcknowledgedRecordsAreGivenUpOnlyByName(t *testing.T) {
 		one.Applier.Edit(func() {
 			one.Applier.Unready[fsm.TP{Topic: topic.ID}] = true
 			one.Applier.Trouble[group] = []apply.PartitionStatus{{Topic: "t", TopicID: topic.ID, State: replicastate.Quarantined,
-				Salvage: &apply.Salvage{Salvage: repair.Salvage{Resumes: -1}}}}
+				Salvage: &apply.Salvage{Resumes: -1}}}
 		})
 		refused := func(why string, order func() error) {
 			t.Helper()

@@ -82,7 +82,8 @@ func subtract(r *announce.LastReplica, node int32, left repair.Salvage) {
 	}
 
 	if to := max(left.Resumes, r.From); left.Resumes >= 0 && to < r.To {
-		r.To, r.NeedsBroker = to, true
+		r.To = to
+		r.NeedsBroker = true
 	}
 }
 

@@ -28,7 +28,8 @@ func (c *Controller) AddNode(ctx context.Context, id int32, address string) erro
 }
 
 func (c *Controller) addNode(ctx context.Context, order fsm.AddNode) error {
-	id, address := order.ID, order.Raft
+	id := order.ID
+	address := order.Raft
 	ctx, cancel := c.withTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := c.requests.CatalogCurrent(ctx); err != nil {

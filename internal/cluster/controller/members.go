@@ -108,7 +108,8 @@ func noCheck() error { return nil }
 // nextChange returns the next change of the group's configuration, or nil. Nodes that left the cluster are removed before
 // others are added. Nodes that were only reassigned away from this group are removed last.
 func (m *memberReconciler) nextChange(ctx context.Context, g *raftnode.Group, wanted membership) *memberChange {
-	servers, place := g.Servers(), wanted.place
+	servers := g.Servers()
+	place := wanted.place
 	var last *memberChange // deferred until all nodes of the placement are voters
 	for _, s := range servers {
 		n := wanted.nodes[s.Node]
@@ -131,7 +132,8 @@ func (m *memberReconciler) nextChange(ctx context.Context, g *raftnode.Group, wa
 // nextAddition returns the next change that adds or promotes a learner, or nil. While a node is leaving, a joining node has to
 // wait: its copy may take hours or never end, and the removal is complete only when no change is left.
 func (m *memberReconciler) nextAddition(ctx context.Context, g *raftnode.Group, servers []raftnode.Server, wanted membership) *memberChange {
-	pair, removing := promotesPair(g.Voters(), wanted.expected), anyLeaving(wanted.nodes)
+	pair := promotesPair(g.Voters(), wanted.expected)
+	removing := anyLeaving(wanted.nodes)
 	var learners []*fsm.CatalogNode
 	for _, id := range wanted.expected {
 		n := wanted.nodes[id]

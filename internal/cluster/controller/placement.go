@@ -56,7 +56,8 @@ func (c *Controller) Placement() PlacementReport {
 			continue
 		}
 		r := c.placementOf(g, places[g.ID], announced)
-		if now[g.ID] = r.Placed; places[g.ID] == nil {
+		now[g.ID] = r.Placed
+		if places[g.ID] == nil {
 			now[g.ID] = members
 		}
 		out.Groups = append(out.Groups, r)
@@ -84,7 +85,8 @@ func (c *Controller) placementOf(g *raftnode.Group, p *fsm.Placement, announced 
 		}
 	}
 	if p != nil {
-		r.Placed, r.Since = p.Nodes, p.ChangeIndex
+		r.Placed = p.Nodes
+		r.Since = p.ChangeIndex
 		r.Moving = report == nil || report.ReconciledIndex < p.ChangeIndex || len(r.Learns) > 0 || !slices.Equal(r.Votes, p.Nodes)
 	}
 	return r

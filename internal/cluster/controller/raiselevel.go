@@ -78,7 +78,9 @@ func (c *Controller) levelWithoutMember(announced map[int32]*announce.Announceme
 // logWaiting logs what blocks the upgrade, once, after logLevelAfter.
 func (r *levelRaise) logWaiting(c *Controller, why string) {
 	if r.why != why {
-		r.why, r.since, r.logged = why, time.Now(), false
+		r.why = why
+		r.since = time.Now()
+		r.logged = false
 	}
 	if !r.logged && time.Since(r.since) >= logLevelAfter {
 		r.logged = true

@@ -41,7 +41,9 @@ func newReaper(after time.Duration) *reaper {
 
 func (r *reaper) reset() {
 	clear(r.downtime)
-	r.lastCount, r.markedNode, r.logged = time.Time{}, 0, ""
+	r.lastCount = time.Time{}
+	r.markedNode = 0
+	r.logged = ""
 }
 
 // resetDowntime resets a member's downtime.

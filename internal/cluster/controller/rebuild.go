@@ -126,7 +126,8 @@ func (r *rebuilder) Rebuild(topic string, o rebuild.Options) error {
 	id, damaged := r.applier.QuarantineConflicts(topic)
 	for _, d := range r.applier.Damaged() {
 		if d.Name == topic && !damaged {
-			id, damaged = d.Topic, true
+			id = d.Topic
+			damaged = true
 		}
 	}
 	if !damaged {
@@ -259,7 +260,8 @@ func (r *rebuilder) rebuild(ctx context.Context, d apply.Damage, o rebuild.Optio
 	}
 
 	r.rebuilds.set(d.Topic, d.Name, announce.StageRemaking, "")
-	o.Unfinished, o.Searched = &job.search, r.searchProgress(d)
+	o.Unfinished = &job.search
+	o.Searched = r.searchProgress(d)
 	if err := r.applier.Rebuild(ctx, d.Topic, o); err != nil {
 		switch {
 		case errors.Is(err, topics.ErrNotOurs):

@@ -39,7 +39,8 @@ type rebuildJob struct {
 
 // startOver makes the next attempt repeat the verification and the search for records to save.
 func (j *rebuildJob) startOver() {
-	j.since, j.totalPause = time.Time{}, 0
+	j.since = time.Time{}
+	j.totalPause = 0
 	j.search.Close()
 }
 
@@ -48,7 +49,8 @@ func (j *rebuildJob) startOver() {
 // peers do not keep rereading their replicas for a rebuild that stays blocked.
 func (j *rebuildJob) sinceForDeletion() time.Time {
 	if j.totalPause > maxTotalPause {
-		j.since, j.totalPause = time.Now(), 0
+		j.since = time.Now()
+		j.totalPause = 0
 	}
 	return j.since
 }
@@ -76,7 +78,8 @@ func (r *rebuilder) rebuildLoop(ctx context.Context) {
 		case <-tick:
 		case <-r.rebuilds.wake:
 			for _, j := range jobs.byTopic {
-				j.asked, j.pause = true, 0
+				j.asked = true
+				j.pause = 0
 			}
 		case end := <-jobs.done:
 			jobs.running--
@@ -150,7 +153,9 @@ func (r *rebuilder) startIfDue(ctx context.Context, d apply.Damage, jobs *rebuil
 	}
 
 	ctx, cancel := context.WithCancel(ctx)
-	j.options, j.stop, j.asked = o, cancel, false
+	j.options = o
+	j.stop = cancel
+	j.asked = false
 	jobs.running++
 	go func() {
 		defer cancel()
@@ -200,7 +205,8 @@ func (r *rebuilder) noteAttempt(end attempt, j *rebuildJob) {
 	switch {
 	case end.err == nil:
 		j.startOver()
-		j.retryAt, j.pause = time.Time{}, 0
+		j.retryAt = time.Time{}
+		j.pause = 0
 
 		r.rebuilds.mu.Lock()
 		delete(r.rebuilds.requested, end.d.Topic)
@@ -211,7 +217,8 @@ func (r *rebuilder) noteAttempt(end attempt, j *rebuildJob) {
 		j.retryAt = time.Now().Add(operatorPause)
 	default:
 		j.pause = min(max(2*j.pause, minRebuildPause), maxRebuildPause)
-		j.retryAt, j.totalPause = time.Now().Add(j.pause), j.totalPause+j.pause
+		j.retryAt = time.Now().Add(j.pause)
+		j.totalPause += j.pause
 		r.log.Debug("a rebuild is not done yet", "topic", end.d.Name, "reason", end.err, "again-in", j.pause)
 	}
 }

@@ -193,7 +193,8 @@ func (c *Controller) advanceMembers(ctx context.Context) {
 	_, nodes := c.node.CatalogNodes()
 
 	// During a removal the groups leave joining nodes out, so only a report from after the last change of any node counts.
-	changing, lastChange := fsm.NodeJoining, uint64(0)
+	changing := fsm.NodeJoining
+	lastChange := uint64(0)
 	if anyLeaving(nodes) {
 		changing = fsm.NodeLeaving
 	}

@@ -188,7 +188,8 @@ func (rr *refusalResolver) resolveRefusal(ctx context.Context, r apply.Refusal, 
 	if !rr.askMembers(ctx, q).allowTruncation {
 		// An earlier proposal may still be committed. It relies on the truncation votes.
 		if !rr.refusals.truncationPending(q.Batch) {
-			q.Vote, q.Release = false, true
+			q.Vote = false
+			q.Release = true
 			rr.askMembers(ctx, q)
 		}
 		return
@@ -251,7 +252,8 @@ func (rr *refusalResolver) askMembers(ctx context.Context, q batchQuery) (said b
 		said.allowTruncation = said.allowTruncation && allowsTruncation(response)
 		switch response {
 		case apply.BatchPresent:
-			said.holder, said.holding = id, said.holding+1
+			said.holder = id
+			said.holding++
 		case apply.BatchRefused:
 			said.refusing++
 		}

@@ -97,7 +97,9 @@ func (c *Controller) handleReplace(ctx context.Context, from transport.Hello, as
 		return nil, nil // there is nobody to replace
 	}
 	if r.asker != from.Incarnation || time.Since(r.asked) > replaceRequestTTL {
-		r.asker, r.marks.markedNode, r.logged = from.Incarnation, 0, ""
+		r.asker = from.Incarnation
+		r.marks.markedNode = 0
+		r.logged = ""
 	}
 	r.asked = time.Now()
 	err := c.checkReplace(old, string(asker), nodes)

@@ -19,7 +19,9 @@ func (l *links) countReplicas(announced map[int32]*announce.Announcement) *safet
 func (c *Controller) unfit(ids []int32, announced map[int32]*announce.Announcement) (bad []error) {
 	counted := c.countReplicas(announced)
 	for _, id := range ids {
-		switch why, incomplete := announce.UnhealthyReason(announced[id]), counted.RecoverableIncompleteReason(id); {
+		why := announce.UnhealthyReason(announced[id])
+		incomplete := counted.RecoverableIncompleteReason(id)
+		switch {
 		case c.node.IsWitness(id) && announce.CanVote(announced[id]):
 		case why != "":
 			bad = append(bad, fmt.Errorf("node %d %s", id, why))

@@ -49,7 +49,7 @@ func TestTransferTargetByLag(t *testing.T) {
 		m.Cluster.BalanceBy(said)
 		type report = announce.GroupReport
 		lags := func(now, peak float64, slow bool) report {
-			return report{LagReport: announce.LagReport{LagSeconds: now}, Pace: announce.PaceReport{Peak: peak, Slow: slow}}
+			return report{LagSeconds: now, Pace: announce.PaceReport{Peak: peak, Slow: slow}}
 		}
 		slowBy := func(s float64) report { return lags(s, s, true) }
 		backingOff := report{Pace: announce.PaceReport{BackingOff: true}}

@@ -23,7 +23,9 @@ func (b *balancer) succession(g *raftnode.Group, announced map[int32]*announce.A
 
 	for _, id := range b.onlyPlaced(g.ID, raftnode.Without(b.node.Remaining(g.Voters()), b.cfg.Self)) {
 		c := candidate(id, g.ID, announced)
-		c.Drained, c.UpSince, c.Commit = b.isDrained(id), upSince[id], paces.AtWorst(id, b.cfg.Self)
+		c.Drained = b.isDrained(id)
+		c.UpSince = upSince[id]
+		c.Commit = paces.AtWorst(id, b.cfg.Self)
 		s.candidates = append(s.candidates, c)
 	}
 	return s

@@ -82,7 +82,8 @@ func (t *tally) result() (why error, stuck bool) {
 		if n[copyVerified] >= need {
 			continue
 		}
-		complete, possible := !t.quarantined[p.number], n[copyVerified]+n[copyUnknown]
+		complete := !t.quarantined[p.number]
+		possible := n[copyVerified] + n[copyUnknown]
 		if complete || possible > 0 { // a copy in progress can finish only if a complete source may exist
 			possible += n[copyFilling]
 		}

@@ -58,13 +58,16 @@ func (w *topicWork) claim(pending []*fsm.CatalogTopic) (claimed []*fsm.CatalogTo
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
-	known, queue := w.changes, make([]*pendingChange, len(pending))
+	known := w.changes
+	queue := make([]*pendingChange, len(pending))
 	w.changes = make(map[changeKey]*pendingChange, len(pending))
 	for i, t := range pending {
-		if queue[i] = known[keyOf(t)]; queue[i] == nil {
+		queue[i] = known[keyOf(t)]
+		if queue[i] == nil {
 			queue[i] = new(pendingChange)
 		}
-		queue[i].topic, w.changes[keyOf(t)] = t, queue[i]
+		w.changes[keyOf(t)] = queue[i]
+		queue[i].topic = t
 	}
 	slices.SortStableFunc(queue, func(a, b *pendingChange) int { return a.claimedAt.Compare(b.claimedAt) })
 
@@ -109,7 +112,8 @@ func (w *topicWork) noteWait(t *fsm.CatalogTopic, voters []int32, log hclog.Logg
 		return
 	}
 	if change.waitsFor == nil {
-		change.waitingSince, change.reported = change.claimedAt, false
+		change.waitingSince = change.claimedAt
+		change.reported = false
 	}
 	change.waitsFor = voters
 

@@ -40,7 +40,9 @@ func (l *links) verificationBy(id int32, since time.Time) verification {
 // run returns once each replica is verified or has failed, or the node makes no progress. The result comes from a single response
 // that covers all partitions, because a replica that was verified hours ago may have been lost since.
 func (v verification) run(ctx context.Context, all []localPartition) map[fsm.TP]peerCopy {
-	asked, fewest, progressAt := all, len(all), time.Now()
+	asked := all
+	fewest := len(all)
+	progressAt := time.Now()
 	for {
 		response, err := v.ask(ctx, v.request(asked))
 		if err != nil {
@@ -49,7 +51,8 @@ func (v verification) run(ctx context.Context, all []localPartition) map[fsm.TP]
 
 		copies, open, idleTimeout := judgeResponse(response, asked)
 		if len(open) < fewest || response.Read > 0 {
-			fewest, progressAt = min(fewest, len(open)), time.Now()
+			fewest = min(fewest, len(open))
+			progressAt = time.Now()
 		}
 
 		idle := time.Since(progressAt)
@@ -88,7 +91,8 @@ func judgeResponse(response repair.VerifyResponse, asked []localPartition) (copi
 		proofs[topic] = proofsByPartition(list)
 	}
 
-	copies, idleTimeout = make(map[fsm.TP]peerCopy), lagTimeout
+	copies = make(map[fsm.TP]peerCopy)
+	idleTimeout = lagTimeout
 	for _, p := range asked {
 		copies[p.tp()] = judgeProof(proofs[p.topic], p)
 		if copies[p.tp()].is == copyUnknown {

@@ -70,7 +70,7 @@ func TestExchangeKeepsItsWaitThroughObstacles(t *testing.T) {
 
 func TestRebuildThatWasBlockedForLongVerifiesAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := rebuilder{links: links{log: hclog.NewNullLogger()}}
+		c := rebuilder{log: hclog.NewNullLogger()}
 		j := &rebuildJob{since: time.Now()}
 		ageAfter := func(attempts int, each time.Duration) time.Duration {
 			for range attempts {

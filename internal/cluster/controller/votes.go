@@ -77,7 +77,8 @@ func (m *memberReconciler) checkRemove(g *raftnode.Group, servers []raftnode.Ser
 	if !gone.Voter {
 		return nil
 	}
-	voters, here := 0, 0
+	voters := 0
+	here := 0
 	for _, s := range servers {
 		if !s.Voter || s.ID == gone.ID {
 			continue

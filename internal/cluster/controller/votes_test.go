@@ -27,13 +27,13 @@ func TestABusyBrokerGetsThere(t *testing.T) {
 		{"c", 0, 7, false}, // quiet group: a few entries from the start
 		{"c", 7, 7, true},
 	} {
-		if got := s.hasCaughtUp(1, step.incarnation, fitness.Replica{Role: "follower", Broker: step.broker}, fitness.Leader{Replica: fitness.Replica{Applied: step.applied}}); got != step.want {
+		if got := s.hasCaughtUp(1, step.incarnation, fitness.Replica{Role: "follower", Broker: step.broker}, fitness.Leader{Applied: step.applied}); got != step.want {
 			t.Errorf("step %d: %+v", i, step)
 		}
 	}
 
 	s.resetTargets(1)
-	if s.hasCaughtUp(1, "c", fitness.Replica{Role: "follower", Broker: 7}, fitness.Leader{Replica: fitness.Replica{Applied: 9}}) {
+	if s.hasCaughtUp(1, "c", fitness.Replica{Role: "follower", Broker: 7}, fitness.Leader{Applied: 9}) {
 		t.Error("a mark outlives a change of the configuration")
 	}
 }

@@ -49,7 +49,9 @@ func successor(group uint32, ids, remaining []int32, drained func(int32) bool, a
 	paces := announce.Paces(remaining, announced)
 	for _, id := range ids {
 		c := candidate(id, group, announced)
-		c.Leaving, c.Drained, c.Commit = !slices.Contains(remaining, id), drained(id), paces.AtWorst(id, 0)
+		c.Leaving = !slices.Contains(remaining, id)
+		c.Drained = drained(id)
+		c.Commit = paces.AtWorst(id, 0)
 		s.candidates = append(s.candidates, c)
 	}
 	return s.best(fitness.WitnessStepDown)

@@ -33,7 +33,9 @@ func (b *budget) measured(at time.Time, spare int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if at.Sub(b.agedAt) >= onDiskAfter {
-		b.recent, b.older, b.agedAt = 0, b.recent, time.Now()
+		b.older = b.recent
+		b.recent = 0
+		b.agedAt = time.Now()
 	}
 	b.spare.Set(spare)
 }

@@ -166,7 +166,8 @@ func (g *Guard) mayHoldTopics(d Disk) bool {
 
 // measure updates the report, and returns the delay until the next measurement.
 func (g *Guard) measure(ctx context.Context) time.Duration {
-	r, was := &Report{CopiesWait: g.budget.wait(0) > 0}, cmp.Or(g.Report(), new(Report))
+	r := &Report{CopiesWait: g.budget.wait(0) > 0}
+	was := cmp.Or(g.Report(), new(Report))
 	free, known := g.fullest(ctx, r)
 	if !known {
 		g.report.Store(nil)
@@ -200,17 +201,24 @@ func (g *Guard) measure(ctx context.Context) time.Duration {
 func (g *Guard) fullest(ctx context.Context, r *Report) (free int64, known bool) {
 	note := func(d Disk, pending, reserve int64, inDataDir bool) {
 		if room := max(0, d.Free-pending); !known || room-reserve < r.Room-r.Reserve {
-			r.Room, r.Reserve, r.InDataDir, free, known = room, reserve, inDataDir, d.Free, true
+			r.Room = room
+			r.Reserve = reserve
+			r.InDataDir = inDataDir
+			free = d.Free
+			known = true
 		}
 	}
 	began := time.Now()
-	disks, pending := g.brokerDisks(ctx), g.cfg.PendingBytes()
+	disks := g.brokerDisks(ctx)
+	pending := g.cfg.PendingBytes()
 	g.knownDisks.Store(new(disks))
 	own, err := g.cfg.stat(g.cfg.DataDir)
-	if r.BrokerUnknown = len(disks) == 0; r.BrokerUnknown && err == nil { // assume that the broker shares data_dir's disk
+	r.BrokerUnknown = len(disks) == 0
+	if r.BrokerUnknown && err == nil { // assume that the broker shares data_dir's disk
 		disks = []Disk{own}
 	}
-	least, together := int64(unlimited), int64(0)
+	least := int64(unlimited)
+	together := int64(0)
 	for i, d := range disks {
 		reserve := g.cfg.Reserve(d.Total)
 		note(d, pending, reserve, false)
@@ -237,8 +245,10 @@ func (g *Guard) brokerDisks(ctx context.Context) (disks []Disk) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	told, err := g.cfg.BrokerDisks(ctx)
-	if g.brokerDown = errors.Is(err, ErrBrokerDown); err == nil {
-		g.ofBroker, g.respondedAt = told, time.Now()
+	g.brokerDown = errors.Is(err, ErrBrokerDown)
+	if err == nil {
+		g.ofBroker = told
+		g.respondedAt = time.Now()
 	}
 	if len(g.ofBroker) > 0 && time.Since(g.respondedAt) < staleAfter {
 		return g.ofBroker
@@ -259,7 +269,8 @@ func (g *Guard) addLargest(ctx context.Context, r Report) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	sizes, _ := g.cfg.TopicSizes(ctx) // best effort: the warning is useful without sizes
-	g.sizedAt, r.Largest = time.Now(), []TopicSize{}
+	g.sizedAt = time.Now()
+	r.Largest = []TopicSize{}
 	for _, name := range slices.SortedFunc(maps.Keys(sizes), func(a, b string) int { return cmp.Or(cmp.Compare(sizes[b], sizes[a]), cmp.Compare(a, b)) }) {
 		if len(r.Largest) < largestTopics && sizes[name] > 0 && name != kafkawire.ScratchTopic {
 			r.Largest = append(r.Largest, TopicSize{name, sizes[name]})

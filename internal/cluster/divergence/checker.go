@@ -114,7 +114,8 @@ var digestsCall = peercall.NewMethod[peercall.None, report](transport.MethodDige
 func (c *Checker) handleDigests(context.Context, peercall.None) (report, error) {
 	r := report{Version: fsm.DigestVersion}
 	for _, g := range c.groups {
-		samples, d := g.Digests(), g.Divergence()
+		samples := g.Digests()
+		d := g.Divergence()
 		r.Groups = append(r.Groups, groupReport{Samples: samples, Diverged: d != nil, OnlyChosen: d != nil && d.OnlyChosen, Copied: g.CopiedAt() > 0})
 	}
 	return r, nil
@@ -168,7 +169,9 @@ func (c *Checker) compare(g *group, reports map[int32]report) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 
-	copiedAt, own, voters := g.CopiedAt(), g.Digests(), g.Voters()
+	copiedAt := g.CopiedAt()
+	own := g.Digests()
+	voters := g.Voters()
 	maps.DeleteFunc(g.differing, func(id int32, _ uint64) bool { return !slices.Contains(voters, id) })
 	results := c.comparePeers(g, own, raftnode.Without(voters, c.self), reports)
 
@@ -213,7 +216,9 @@ func (c *Checker) comparePeers(g *group, own []digests.Sample, others []int32, r
 
 	results := peerResults{independent: make(map[int32][]digests.Sample), allAgreeAt: math.MaxUint64}
 	missed := g.missed
-	g.suspended, g.copies, g.missed = nil, nil, make(map[int32]int)
+	g.suspended = nil
+	g.copies = nil
+	g.missed = make(map[int32]int)
 	for _, id := range others {
 		r, responded := reports[id]
 		// A new leader counts from zero, because a voter may be starting together with those that have elected it.

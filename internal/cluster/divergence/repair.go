@@ -42,7 +42,9 @@ func (c *Checker) repair(ctx context.Context, g *group) error {
 	}
 
 	g.mu.Lock()
-	v, sourceDiffers, sourceSuspended := g.verdict, g.differing[d.Source] > 0, slices.Contains(g.suspended, d.Source)
+	v := g.verdict
+	sourceDiffers := g.differing[d.Source] > 0
+	sourceSuspended := slices.Contains(g.suspended, d.Source)
 	g.mu.Unlock()
 
 	switch {

@@ -49,8 +49,11 @@ func (c *Checker) AbsentCatalogVoters() (absent []int32) {
 
 func (c *Checker) findingOf(g *group) (f finding.Finding, found bool) {
 	g.mu.Lock()
-	v, differing, failure := g.verdict, slices.Sorted(maps.Keys(g.differing)), g.failure
-	copies, undecided := g.copies, g.undecided
+	v := g.verdict
+	differing := slices.Sorted(maps.Keys(g.differing))
+	failure := g.failure
+	copies := g.copies
+	undecided := g.undecided
 	g.mu.Unlock()
 	d := g.Divergence()
 	if d == nil && len(differing) == 0 || !c.holds(g) {
@@ -103,7 +106,8 @@ func (c *Checker) Describe(out chan<- *prometheus.Desc) {
 // Collect implements prometheus.Collector.
 func (c *Checker) Collect(out chan<- prometheus.Metric) {
 	for _, g := range c.groups {
-		label, diverged := strconv.Itoa(int(g.ID)), 0.0
+		label := strconv.Itoa(int(g.ID))
+		diverged := 0.0
 		if _, found := c.findingOf(g); found {
 			diverged = 1
 		}

@@ -105,7 +105,8 @@ func fetchState(ctx context.Context, peers peercall.Caller, node int32, group ui
 			return 0, nil, errors.New("the parts of the state do not fit together")
 		}
 
-		index, state = part.Index, append(state, part.Bytes...)
+		index = part.Index
+		state = append(state, part.Bytes...)
 		if len(state) >= part.Size {
 			return index, state, nil
 		}

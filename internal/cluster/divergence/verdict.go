@@ -69,10 +69,12 @@ func digestAt(samples []digests.Sample, index uint64) (digest uint64, found bool
 // isUndecided reports whether the nodes differ at the newest index at which all of them have a digest, and v has not decided there.
 func isUndecided(own []digests.Sample, others [][]digests.Sample, v verdict) bool {
 	for _, sample := range slices.Backward(own) {
-		allHave, differs := true, false
+		allHave := true
+		differs := false
 		for _, samples := range others {
 			digest, found := digestAt(samples, sample.Index)
-			allHave, differs = allHave && found, differs || digest != sample.Digest
+			allHave = allHave && found
+			differs = differs || digest != sample.Digest
 		}
 		if allHave {
 			return differs && v.index < sample.Index

@@ -32,7 +32,8 @@ func (l Losses) Add(at time.Time, delay time.Duration) Losses {
 		return l
 	}
 
-	count, backoff := l.Count(at)+1, min(firstBackoff, delay)
+	count := l.Count(at) + 1
+	backoff := min(firstBackoff, delay)
 	if count > 1 {
 		backoff = min(secondBackoff, backoffPerDelay*max(delay, time.Second))
 	}

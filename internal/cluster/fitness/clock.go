@@ -59,14 +59,16 @@ func (c Clock) Next(wallMs int64, readings []Reading, voters int, now time.Time)
 		next.Agreed = next.Agreed || agree(times[i], times[i+majority-1])
 	}
 	if next.Agreed {
-		next.clusterTimeMs, next.everAgreed = times[len(times)-majority], true
+		next.clusterTimeMs = times[len(times)-majority]
+		next.everAgreed = true
 	} else if i := slices.IndexFunc(readings, func(r Reading) bool { return r.Confirmed }); i >= 0 && !c.everAgreed {
 		next.clusterTimeMs = bounded(readings[i].WallMs) // no agreement since this process started, so trust a confirmed peer
 	}
 	next.Offset = milliseconds(wallMs - next.clusterTimeMs)
 	next.deleteByMs = next.clusterTimeMs
 	if !next.Wrong() {
-		next.clusterTimeMs, next.Confirmed = wallMs, next.everAgreed
+		next.clusterTimeMs = wallMs
+		next.Confirmed = next.everAgreed
 	}
 	next.timestampMs = next.clusterTimeMs
 	if len(times) > 0 {
@@ -84,7 +86,8 @@ func (c *Clock) chooseSafeTimes(times []int64, majority int) {
 	if !c.Wrong() {
 		c.Offset = 0 // a small drift since the last assessment is accepted
 	}
-	c.deleteByMs, c.timestampMs = 0, max(c.clusterTimeMs, c.wallMs)
+	c.deleteByMs = 0
+	c.timestampMs = max(c.clusterTimeMs, c.wallMs)
 	if len(times) >= majority {
 		c.deleteByMs = min(times[0], c.clusterTimeMs)
 	}

@@ -106,7 +106,8 @@ func between(nodes []int32, before, after map[int32]*counters) Sample {
 	var s Sample
 	latency := make(histogram)
 	for _, id := range nodes {
-		a, b := before[id], after[id]
+		a := before[id]
+		b := after[id]
 		if a == nil || b == nil || a.Started != b.Started || b.Uptime <= a.Uptime {
 			s.Missing = append(s.Missing, id)
 			continue

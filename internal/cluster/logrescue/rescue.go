@@ -158,7 +158,8 @@ func (r *Rescuer) longestLog(ctx context.Context, g *raftnode.Group, q request) 
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 
-	known, voters := r.Monitor.Known(), g.Voters()
+	known := r.Monitor.Known()
+	voters := g.Voters()
 	others := slices.DeleteFunc(slices.Sorted(maps.Keys(known)), func(id int32) bool {
 		return id == r.Self || !slices.Contains(voters, id) || known[id].Groups[g.ID].Role == announce.RoleAway
 	})
@@ -169,7 +170,8 @@ func (r *Rescuer) longestLog(ctx context.Context, g *raftnode.Group, q request) 
 		case err != nil:
 			return 0, fmt.Errorf("node %d is up, but cannot be reached or has not caught up: %w", id, err)
 		case first != 0 && (node == 0 || first < lowest):
-			node, lowest = id, first
+			node = id
+			lowest = first
 		}
 	}
 	return node, nil

@@ -21,7 +21,8 @@ func (m *Monitor) BrokerAPIs() [][][3]int16 {
 func (m *Monitor) Authorizers() (with, without bool) {
 	for id, a := range m.Announcements() {
 		if has := a.Broker.Authorizer; has != nil && id != m.cfg.Self {
-			with, without = with || *has, without || !*has
+			with = with || *has
+			without = without || !*has
 		}
 	}
 	return with, without
@@ -31,7 +32,9 @@ func (m *Monitor) Authorizers() (with, without bool) {
 // known to be Apache Kafka. Another member must also have complete replicas, so that one quarantine cannot leave a batch
 // without a broker.
 func (m *Monitor) MayPromise(g *raftnode.Group) bool {
-	latest, live, hasSecond := m.store.latest(), m.Announcements(), false
+	latest := m.store.latest()
+	live := m.Announcements()
+	hasSecond := false
 	for _, s := range g.Servers() {
 		if s.Node == m.node.Witness() {
 			continue

@@ -22,7 +22,9 @@ func (m *Monitor) judgeClock() (judged fitness.Clock, wallMs int64) {
 	voters := m.node.Catalog().Voters()
 	m.clocks.mu.Lock()
 	defer m.clocks.mu.Unlock()
-	known, wallMs, now := m.Known(), m.cfg.Clock().UnixMilli(), time.Now()
+	known := m.Known()
+	wallMs = m.cfg.Clock().UnixMilli()
+	now := time.Now()
 	var readings []fitness.Reading
 	for _, id := range voters {
 		switch a := known[id]; {
@@ -89,7 +91,8 @@ func (m *Monitor) ClusterTime() (time.Time, bool) {
 
 // NowMs implements proxy.Cluster.
 func (m *Monitor) NowMs() int64 {
-	judged, wallMs := m.clocks.judged.Load(), m.cfg.Clock().UnixMilli()
+	judged := m.clocks.judged.Load()
+	wallMs := m.cfg.Clock().UnixMilli()
 	// A process that has just started may lead before its next announcement.
 	if _, known := judged.DeleteByMs(); !known || !judged.StillValid(wallMs, time.Now()) {
 		again, wallMs := m.judgeClock()

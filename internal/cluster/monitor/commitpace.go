@@ -37,7 +37,9 @@ type diskPace struct {
 // note takes a sample. applied grows with the Raft logs.
 func (d *diskPace) note(now time.Time, p diskguard.Pace, applied uint64) *announce.SyncReport {
 	if p.Usual > 0 || applied != d.applied || now.Sub(d.usualAt) > idleDiskFor {
-		d.usual, d.usualAt, d.applied = p.Usual, now, applied
+		d.usual = p.Usual
+		d.usualAt = now
+		d.applied = applied
 	}
 	d.usuals.note(now, d.usual, recentFor)
 
@@ -46,7 +48,8 @@ func (d *diskPace) note(now time.Time, p diskguard.Pace, applied uint64) *announ
 	}
 	d.sampled = now
 	waiting := min(p.Waiting, now.Sub(d.awakeSince))
-	if d.stalled = waiting >= max(announce.StallAfter, stallFactor*d.usual); d.stalled {
+	d.stalled = waiting >= max(announce.StallAfter, stallFactor*d.usual)
+	if d.stalled {
 		d.stalls.note(now, waiting, stallShownFor)
 	}
 
@@ -73,9 +76,12 @@ func (m *Monitor) addCommitPace(a *announce.Announcement) {
 		applied += a.Groups[i].AppliedIndex
 	}
 
-	now, d := time.Now(), &m.own.disk
-	wasSlow, wasStalled := d.slow, d.stalled
-	a.Sync, a.RoundTrips = d.note(now, m.cfg.DiskPace(), applied), m.own.roundTrips.shortest(now)
+	now := time.Now()
+	d := &m.own.disk
+	wasSlow := d.slow
+	wasStalled := d.stalled
+	a.Sync = d.note(now, m.cfg.DiskPace(), applied)
+	a.RoundTrips = m.own.roundTrips.shortest(now)
 
 	const next = "check that disk, and what else uses it"
 	switch {

@@ -55,7 +55,8 @@ const allDue = math.MaxUint64
 
 // noteDue returns the index up to which the local broker must have a Raft group's entries. It also adds what that rests on to rep.
 func (m *Monitor) noteDue(g *raftnode.Group, rep *announce.GroupReport, leading bool) uint64 {
-	now, index := time.Now(), &m.own.dueIndexes[g.ID]
+	now := time.Now()
+	index := &m.own.dueIndexes[g.ID]
 	if leading {
 		index.note(now, rep.AppliedIndex)
 	} else if _, leader := announce.AnnouncedLeader(g.ID, m.Known()); leader != nil {
@@ -64,7 +65,8 @@ func (m *Monitor) noteDue(g *raftnode.Group, rep *announce.GroupReport, leading 
 	g.Read(index.noteAdopted)
 
 	due, known := index.at(now)
-	rep.DueIndex, rep.Adopted = due, index.adopted
+	rep.DueIndex = due
+	rep.Adopted = index.adopted
 	if !known {
 		return allDue
 	}
@@ -77,6 +79,7 @@ func (m *Monitor) noteDue(g *raftnode.Group, rep *announce.GroupReport, leading 
 // noteAdopted makes an adoption or a restore due at once, because no Raft log has its records.
 func (d *dueIndex) noteAdopted(s *fsm.Group) {
 	if adopted := s.AdoptedPartitions(); adopted != d.adopted {
-		d.adopted, d.adoptedAt = adopted, s.Index
+		d.adopted = adopted
+		d.adoptedAt = s.Index
 	}
 }

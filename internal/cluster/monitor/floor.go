@@ -27,7 +27,8 @@ func (m *Monitor) moveFloors() {
 	_, leader := announce.AnnouncedLeader(fsm.CatalogGroup, m.Known())
 	current := leader != nil && m.node.Catalog().Log().Applied().Get() >= leader.AppliedIndex
 	for _, g := range groups {
-		reported, limit := make(map[int32]uint64), g.OwnLogLimit()
+		reported := make(map[int32]uint64)
+		limit := g.OwnLogLimit()
 		voters := g.Voters()
 		for id, a := range last {
 			rep := &a.Groups[g.ID]

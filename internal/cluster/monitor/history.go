@@ -30,7 +30,9 @@ func (h *history) note(now time.Time, d, keep time.Duration) {
 
 	if n := len(h.spans); n > 0 && now.Sub(h.spans[n-1].begin) < keep/historySpans {
 		s := &h.spans[n-1]
-		s.end, s.least, s.most = now, min(s.least, d), max(s.most, d)
+		s.end = now
+		s.least = min(s.least, d)
+		s.most = max(s.most, d)
 		return
 	}
 	h.spans = append(h.spans, span{now, now, d, d})
@@ -50,7 +52,8 @@ func (h *history) within(now time.Time, age time.Duration) (least, most time.Dur
 
 	least = h.spans[i].least
 	for _, s := range h.spans[i:] {
-		least, most = min(least, s.least), max(most, s.most)
+		least = min(least, s.least)
+		most = max(most, s.most)
 	}
 	return least, most
 }

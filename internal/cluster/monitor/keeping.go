@@ -22,16 +22,19 @@ func (m *Monitor) ownRetention() announce.RetentionSettings {
 // cannot expire anything early. Any goroutine.
 func (m *Monitor) RetentionSettings() announce.RetentionSettings {
 	announced := m.Announcements()
-	offsets, ids := []time.Duration{}, []int32{}
+	offsets := []time.Duration{}
+	ids := []int32{}
 	var memory []int
 	for _, id := range m.node.Catalog().Voters() {
 		k := keepEverything
-		if a := announced[id]; id == m.cfg.Self {
+		a := announced[id]
+		if id == m.cfg.Self {
 			k = m.ownRetention()
 		} else if a != nil && a.RetentionSettings != (announce.RetentionSettings{}) {
 			k = a.RetentionSettings
 		}
-		offsets, ids = append(offsets, k.Offsets), append(ids, k.TransactionalIDs)
+		offsets = append(offsets, k.Offsets)
+		ids = append(ids, k.TransactionalIDs)
 		memory = append(memory, cmp.Or(k.StateMemory, math.MaxInt))
 	}
 	if len(ids) == 0 {
@@ -41,7 +44,8 @@ func (m *Monitor) RetentionSettings() announce.RetentionSettings {
 	slices.Sort(ids)
 	slices.Sort(memory)
 
-	majority, own := len(ids)/2, m.ownRetention()
+	majority := len(ids) / 2
+	own := m.ownRetention()
 	agreed := announce.RetentionSettings{Offsets: max(offsets[majority], own.Offsets), TransactionalIDs: max(ids[majority], own.TransactionalIDs)}
 	if memory[majority] < math.MaxInt {
 		agreed.StateMemory = max(memory[majority], own.StateMemory)

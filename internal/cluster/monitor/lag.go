@@ -33,10 +33,12 @@ func (m *commitMarks) note(now time.Time, applied uint64) {
 
 // thin drops the sample whose removal adds the least relative error. The first sample is kept.
 func (m *commitMarks) thin(now time.Time) {
-	least, at := math.Inf(1), 1
+	least := math.Inf(1)
+	at := 1
 	for i := 1; i < len(m.marks)-1; i++ {
 		if gap := float64(m.marks[i+1].at.Sub(m.marks[i-1].at)) / float64(now.Sub(m.marks[i].at)); gap < least {
-			least, at = gap, i
+			least = gap
+			at = i
 		}
 	}
 	m.marks = slices.Delete(m.marks, at, at+1)

@@ -35,7 +35,9 @@ func (m *Monitor) ownAnnouncement() *announce.Announcement {
 		a.MissingKeys = announce.MissingKeysOf(a.Node, r.Scrub.AllKeyConflicts)
 	}
 	a.Findings = m.ownFindings()
-	a.Host, a.RetentionSettings, a.Settings = m.own.host, m.ownRetention(), m.cfg.Settings
+	a.Host = m.own.host
+	a.RetentionSettings = m.ownRetention()
+	a.Settings = m.cfg.Settings
 	if m.cfg.Reports != nil {
 		m.cfg.Reports(a)
 	}
@@ -49,7 +51,8 @@ func (m *Monitor) ownAnnouncement() *announce.Announcement {
 	announced := m.Announcements()
 	announced[m.cfg.Self] = a // the store has none before the first announcement and after a suspension
 	m.addLosses(a, announced)
-	a.Hears, a.Misses = slices.Sorted(maps.Keys(announced)), m.missedPeers(announced)
+	a.Hears = slices.Sorted(maps.Keys(announced))
+	a.Misses = m.missedPeers(announced)
 	rebuilds := m.changes.Rebuilds()
 	a.Rebuilds = rebuilds[:min(maxRebuilds, len(rebuilds))]
 	a.AddressTo(m.node.FeatureLevel())
@@ -67,14 +70,17 @@ func (m *Monitor) ownGroupReport(g *raftnode.Group) announce.GroupReport {
 		return rep
 	}
 
-	rep.Role, rep.Term, rep.CommitIndex = roleName(r.State()), r.CurrentTerm(), r.CommitIndex()
+	rep.Role = roleName(r.State())
+	rep.Term = r.CurrentTerm()
+	rep.CommitIndex = r.CommitIndex()
 	l := g.Leading.Get()
 	due := m.noteDue(g, &rep, l != nil) // first, so that the applier's status is not older than what it is measured against
 	st := m.applier.Status(g.ID)
 	m.addTable(g, &rep, &st, due)
 
 	// Not the checkpoint's index: a leader's snapshot moves that beyond what the broker has.
-	rep.BrokerIndex, rep.DurableIndex = st.BrokerApplied, st.DurableIndex
+	rep.BrokerIndex = st.BrokerApplied
+	rep.DurableIndex = st.DurableIndex
 	rep.LagReport = announce.LagReport{LagBytes: g.LogBytes(rep.BrokerIndex, rep.AppliedIndex), LagSeconds: m.lagSeconds(g.ID, rep.BrokerIndex, rep.AppliedIndex),
 		QueuedBytes: st.QueuedBytes, QueuedBatches: st.QueuedBatches, GapOffsets: st.GapOffsets}
 	if delay := g.BrokerDelay(); l != nil && delay >= fitness.Late {
@@ -86,7 +92,9 @@ func (m *Monitor) ownGroupReport(g *raftnode.Group) announce.GroupReport {
 
 	rep.Pace = m.ownPace(&rep, st.Offline)
 	rep.Throttled = m.ownThrottled(&rep, l != nil, st.Backlogs)
-	rep.Log.Room, rep.Log.Floor, rep.Log.Spool = new(g.LogRoom()), m.ownFloor(g), st.Spool
+	rep.Log.Room = new(g.LogRoom())
+	rep.Log.Floor = m.ownFloor(g)
+	rep.Log.Spool = st.Spool
 	if l != nil {
 		m.addLeadership(g, l, &rep)
 	}
@@ -94,7 +102,8 @@ func (m *Monitor) ownGroupReport(g *raftnode.Group) announce.GroupReport {
 }
 
 func (m *Monitor) addLeadership(g *raftnode.Group, l *raftnode.Leadership, rep *announce.GroupReport) {
-	rep.Leading, rep.Term = true, l.Term
+	rep.Leading = true
+	rep.Term = l.Term
 	rep.Log.FullFollowers = g.FullFollowers()
 	rep.Table.Unserved, rep.Table.Creating = m.Unserved(g, l, &rep.Table)
 	rep.ReconciledIndex = m.changes.ReconciledIndex(g.ID)

@@ -42,7 +42,8 @@ func (p *pace) note(now time.Time, lag float64, serving bool) announce.PaceRepor
 		if !lately {
 			p.firstLate = now
 		}
-		p.lastLate, lately = now, true
+		p.lastLate = now
+		lately = true
 	}
 	slow := lately && p.lastLate.Sub(p.firstLate) >= announce.SlowAfter
 	return announce.PaceReport{Slow: slow, RecentlyLate: now.Sub(p.lastLate) < recentFor, Peak: p.peak}

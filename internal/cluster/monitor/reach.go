@@ -48,7 +48,8 @@ func (m *Monitor) reachFrom(ctx context.Context, id int32) announce.PeerReach {
 	}
 	// The four times of NTP (RFC 5905, section 8). The time for dialing is no part of the round
 	// trip.
-	came, went := time.Unix(0, a.Received).Sub(begin), time.Unix(0, a.Sent).Sub(end)
+	came := time.Unix(0, a.Received).Sub(begin)
+	went := time.Unix(0, a.Sent).Sub(end)
 	return announce.PeerReach{DialErrors: a.Dialed, ClockOffset: (came + went) / 2, Uncertainty: ((came - went) / 2).Abs()}
 }
 

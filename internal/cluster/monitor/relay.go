@@ -64,7 +64,8 @@ func (m *Monitor) takeRelayed(from int32, asked time.Time, response []byte) erro
 		if err := a.Check(a.Node, len(m.node.Groups())); err != nil {
 			return err
 		}
-		a.Receipt.At, a.Receipt.Relayed = asked.Add(-r.Age), true
+		a.Receipt.At = asked.Add(-r.Age)
+		a.Receipt.Relayed = true
 		m.store.addRelayed(a)
 	}
 	watch.Signal(m.updated)

@@ -45,7 +45,8 @@ func (s *store) noteProcess(a *announce.Announcement) {
 	case known && a.Number <= last.number:
 		return
 	case !known, a.Process != n.newest && time.Since(n.seen[n.newest].at) > duplicateWindow:
-		n.newest, n.interleaved = a.Process, 0
+		n.newest = a.Process
+		n.interleaved = 0
 	case a.Process != n.newest:
 		n.interleaved++
 	}

@@ -20,11 +20,12 @@ func (m *Monitor) LastReplicas() (all []announce.LastReplica) {
 
 func (m *Monitor) lastReplicas(g *raftnode.Group, offline []apply.PartitionStatus) (all []announce.LastReplica) {
 	for _, p := range offline {
-		left, tp := p.Salvage, p.TP()
+		left := p.Salvage
+		tp := p.TP()
 		if left == nil {
 			continue
 		}
-		r := announce.LastReplica{Topic: p.Topic, Loss: fsm.Loss{TP: tp, Node: m.cfg.Self, From: left.Kept, To: left.Resumes}, NeedsBroker: left.Resumes < 0}
+		r := announce.LastReplica{Topic: p.Topic, TP: tp, Node: m.cfg.Self, From: left.Kept, To: left.Resumes, NeedsBroker: left.Resumes < 0}
 		if r.NeedsBroker {
 			_, end, _ := CommittedOffsets(g, tp)
 			r.To = max(r.From, end)
@@ -56,7 +57,9 @@ func (m *Monitor) writtenOff(g *raftnode.Group, offline []apply.PartitionStatus)
 func CommittedOffsets(g *raftnode.Group, tp fsm.TP) (start, end int64, found bool) {
 	g.Read(func(s *fsm.Group) {
 		if p := s.Partitions[tp]; p != nil {
-			start, end, found = p.LogStart, p.NextOffset, true
+			start = p.LogStart
+			end = p.NextOffset
+			found = true
 		}
 	})
 	return start, end, found

@@ -32,7 +32,8 @@ func (s *store) add(a *announce.Announcement, applied []uint64) bool {
 	if old != nil && old.Process == a.Process && old.Number >= a.Number {
 		return false
 	}
-	if a.Receipt.HeardSince = a.Receipt.At; old != nil && old.Process == a.Process && a.Receipt.At.Sub(old.Receipt.At) < announce.Lifetime {
+	a.Receipt.HeardSince = a.Receipt.At
+	if old != nil && old.Process == a.Process && a.Receipt.At.Sub(old.Receipt.At) < announce.Lifetime {
 		a.Receipt.HeardSince = old.Receipt.HeardSince
 	}
 	a.Receipt.Progress = progressOf(a, old, applied)
@@ -79,6 +80,7 @@ func progressOf(a, old *announce.Announcement, applied []uint64) []fitness.Progr
 
 // Gone implements proxy.ConsumerGroups.
 func (m *Monitor) Gone(node int32) bool {
-	died, last := m.node.DiedAt(node), m.store.lastKnown()[node] // a later announcement wins: a firewall also refuses connections
+	died := m.node.DiedAt(node)
+	last := m.store.lastKnown()[node] // a later announcement wins: a firewall also refuses connections
 	return !died.IsZero() && (last == nil || died.After(last.Receipt.At))
 }

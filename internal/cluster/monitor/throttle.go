@@ -97,7 +97,8 @@ type backlogState struct {
 // Raft log, whose rate is not that of the producers.
 func (n *throttleNeed) note(now time.Time, backlogs map[fsm.TP]apply.Backlog, marks *commitMarks, current bool) replicastate.Set {
 	moving, lag := n.measure(now, backlogs, marks, current)
-	written, committed := float64(n.work.Written), float64(n.work.Committed)
+	written := float64(n.work.Written)
+	committed := float64(n.work.Committed)
 	transactional := float64(n.work.Transactional)
 
 	switch took := now.Sub(n.began); {
@@ -129,13 +130,15 @@ func (n *throttleNeed) note(now time.Time, backlogs map[fsm.TP]apply.Backlog, ma
 // measure adds the work of the lagging partitions since the last sample. It returns the lagging partitions to which the broker is
 // writing, and the longest lag, which is 0 if none lags.
 func (n *throttleNeed) measure(now time.Time, backlogs map[fsm.TP]apply.Backlog, marks *commitMarks, current bool) (moving []fsm.TP, longest time.Duration) {
-	last, passed := n.last, now.Sub(n.sampledAt)
+	last := n.last
+	passed := now.Sub(n.sampledAt)
 	n.sampledAt = now
 	n.last = make(map[fsm.TP]backlogState, len(backlogs))
 	for tp, b := range backlogs {
 		before, known := last[tp]
 		if !known || b.Committed < before.Committed || b.Written < before.Written { // the counters of a reopened partition start at 0
-			before, known = backlogState{Backlog: b}, false
+			before = backlogState{Backlog: b}
+			known = false
 		}
 		p := before.advance(now, b)
 		p.usual.age(passed)
@@ -171,9 +174,13 @@ func (p backlogState) competesWithProducers(now time.Time) bool {
 func (p backlogState) advance(now time.Time, b apply.Backlog) backlogState {
 	switch {
 	case p.writtenAt.IsZero():
-		p.base, p.nextBase, p.movedAt = p.Work, p.Work, now
+		p.base = p.Work
+		p.nextBase = p.Work
+		p.movedAt = now
 	case now.Sub(p.movedAt) >= measurementWindow:
-		p.base, p.nextBase, p.movedAt = p.nextBase, p.Work, now
+		p.base = p.nextBase
+		p.nextBase = p.Work
+		p.movedAt = now
 	}
 
 	if b.Committed > p.Committed {
@@ -192,7 +199,10 @@ func (n *throttleNeed) begin(now time.Time, asking bool) {
 	if asking && !n.asking {
 		n.askedAt = now
 	}
-	n.asking, n.began, n.work, n.unthrottled = asking, now, apply.Work{}, 0
+	n.asking = asking
+	n.began = now
+	n.work = apply.Work{}
+	n.unthrottled = 0
 }
 
 func (n *throttleNeed) backOff(now time.Time) {

@@ -18,7 +18,8 @@ func (m *Monitor) TransactionSupport() (able, known bool, why string) {
 
 func transactionSupport(members []int32, nodes map[int32]*fsm.CatalogNode, announced map[int32]*announce.Announcement) (able, known bool, why string) {
 	for _, id := range members {
-		a, node := announced[id], "node "+fmt.Sprint(id)
+		a := announced[id]
+		node := "node " + fmt.Sprint(id)
 		switch {
 		case nodes[id] != nil && nodes[id].State == fsm.NodeAwaited: // no member yet
 		case a == nil:

@@ -63,7 +63,9 @@ func Observe(n *raftnode.Node, announced map[int32]*announce.Announcement, curre
 	for _, id := range n.ListedNodes(registered) {
 		node := Node{ID: id, Witness: n.IsWitness(id), Rejected: rejected[id].Text != ""}
 		if reg := registered[id]; reg != nil {
-			node.Incarnation, node.State, node.Excused = reg.Incarnation, reg.State, reg.Excused
+			node.Incarnation = reg.Incarnation
+			node.State = reg.State
+			node.Excused = reg.Excused
 			node.Witness = node.Witness || reg.Witness
 		}
 		for _, a := range announced {

@@ -33,7 +33,8 @@ func newReplica(c *Cluster, group uint32, n Node, leader *announce.GroupReport) 
 		return v
 	}
 
-	v.announced, v.report = a, &a.Groups[group]
+	v.announced = a
+	v.report = &a.Groups[group]
 	v.notFollowing = leader != nil && v.report.Role != "leader" && v.report.Role != "follower"
 	table := &v.report.Table
 	if c.Current && v.group.All == 0 && len(table.Listed) == 0 {

@@ -35,7 +35,7 @@ func complete(nodes int32) *Cluster {
 		orders = append(orders, Partition{TP: fsm.TP{Topic: 7, Partition: p}, Topic: "orders"})
 	}
 	c.Groups[0].Catalog = listedCatalog(nil)
-	c.Groups[1] = Group{OpenPartitions: fsm.OpenPartitions{All: partitions}, Catalog: orders}
+	c.Groups[1] = Group{All: partitions, Catalog: orders}
 
 	for id := int32(1); id <= nodes; id++ {
 		c.Nodes = append(c.Nodes, Node{ID: id, Incarnation: "first"})

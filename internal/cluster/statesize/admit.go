@@ -78,7 +78,9 @@ func (r *refusals) admits(tp fsm.TP, s kafkawire.Sender, full bool) bool {
 }
 
 func (r *refusals) rotate() {
-	r.newer, r.older, r.rotated = make(map[writer]int32), r.newer, time.Now()
+	r.older = r.newer
+	r.newer = make(map[writer]int32)
+	r.rotated = time.Now()
 }
 
 func (r *refusals) expire() {

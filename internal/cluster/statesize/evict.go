@@ -56,7 +56,10 @@ func (e *Evictor) checkSequencesAgain(ctx context.Context, now time.Time) {
 
 	cmd := fsm.EvictProducers{CatalogIndex: e.catalogIndex}
 	e.dayBegan = now
-	e.Node.Catalog().Read(func(s *fsm.Group) { cmd.NextProducer, e.catalogIndex = s.Catalog.NextProducer(), s.Index })
+	e.Node.Catalog().Read(func(s *fsm.Group) {
+		cmd.NextProducer = s.Catalog.NextProducer()
+		e.catalogIndex = s.Index
+	})
 	if cmd.CatalogIndex > 0 {
 		e.submitAsLeader(ctx, cmd, (*fsm.Group).AdmitsAnySequence)
 	}

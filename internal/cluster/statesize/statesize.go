@@ -122,7 +122,8 @@ func (m *Meter) measure() {
 	consumerGroups := 0
 	m.read(func(s *fsm.Group) {
 		all, consumers := s.Size()
-		states, consumerGroups = append(states, all), consumerGroups+consumers
+		states = append(states, all)
+		consumerGroups += consumers
 		memory.Add(s)
 	})
 
@@ -133,8 +134,10 @@ func (m *Meter) measure() {
 	}
 
 	m.mu.Lock()
-	m.states, m.consumerGroups = states, consumerGroups
-	m.memory, m.agreed = memory, agreed > 0
+	m.states = states
+	m.consumerGroups = consumerGroups
+	m.memory = memory
+	m.agreed = agreed > 0
 	m.mu.Unlock()
 
 	m.producersFull.Store(memory.roomForProducers() <= 0)
@@ -224,7 +227,8 @@ func (m *Meter) Describe(ch chan<- *prometheus.Desc) {
 // Collect implements prometheus.Collector.
 func (m *Meter) Collect(ch chan<- prometheus.Metric) {
 	m.mu.Lock()
-	states, memory := m.states, m.memory.Total()
+	states := m.states
+	memory := m.memory.Total()
 	m.mu.Unlock()
 
 	ch <- prometheus.MustNewConstMetric(memoryDesc, prometheus.GaugeValue, float64(memory))

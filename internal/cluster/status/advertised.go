@@ -75,8 +75,10 @@ func (n advertiser) whyWrong(listener string, live, down []advertiser) string {
 // portAtAddress returns which port of the other node is at the advertised address of n's listener. other may be n itself. The result
 // is "" if the address leads to one of n's own listeners, or to nothing known.
 func (n advertiser) portAtAddress(listener string, other advertiser) string {
-	addr, bound := parseAddress(n.Kafka[listener]), parseAddress(n.ports.Listeners[listener])
-	own, theirs := parseAddress(n.Raft), parseAddress(other.Raft)
+	addr := parseAddress(n.Kafka[listener])
+	bound := parseAddress(n.ports.Listeners[listener])
+	own := parseAddress(n.Raft)
+	theirs := parseAddress(other.Raft)
 	is := func(text string) bool { return parseAddress(text) == addr }
 
 	// A loopback address may be a published port or a tunnel. It must be the node's own only if the listener binds to loopback.

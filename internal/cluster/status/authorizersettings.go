@@ -15,7 +15,8 @@ import (
 //
 // A difference is only a warning, because Kafka hides the values, and the brokers must differ during a rolling change.
 func (s *Cluster) addAuthorizerSettings(announced map[int32]*announce.Announcement) {
-	with, without := make(map[string][]int32), make(map[string][]int32)
+	with := make(map[string][]int32)
+	without := make(map[string][]int32)
 	for _, id := range slices.Sorted(maps.Keys(announced)) {
 		b := announced[id].Broker
 		for key, set := range b.AuthorizerSettings {

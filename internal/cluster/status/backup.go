@@ -100,7 +100,8 @@ func (s *Cluster) addBackup(announced map[int32]*announce.Announcement, uploader
 
 		reports[id] = *r
 		if s.Backup == nil || id == uploader || newest.IntervalMs == 0 {
-			s.Backup, newest = &Backup{Uploader: uploader}, *r
+			s.Backup = &Backup{Uploader: uploader}
+			newest = *r
 		}
 	}
 	b := s.Backup
@@ -113,7 +114,10 @@ func (s *Cluster) addBackup(announced map[int32]*announce.Announcement, uploader
 		}
 		return max(0, now.Sub(time.UnixMilli(ms)).Seconds())
 	}
-	b.Copying, b.Problem, b.ReadOnly, b.Damaged = newest.Copying, oneLine(newest.Problem), newest.IntervalMs == 0, newest.Incomplete
+	b.Copying = newest.Copying
+	b.Problem = oneLine(newest.Problem)
+	b.ReadOnly = newest.IntervalMs == 0
+	b.Damaged = newest.Incomplete
 	b.CopySeconds = newest.CopySeconds
 	if verified := age(newest.VerifiedMs); verified >= 0 {
 		b.Verified = &verified
@@ -184,7 +188,8 @@ func nodeBackupWarnings(reports map[int32]announce.BackupReport, reached bool) (
 	for _, id := range slices.Sorted(maps.Keys(reports)) {
 		r := reports[id]
 		if r.Key != "" {
-			keys, distinct[r.Key] = append(keys, fmt.Sprintf("node %d has %s", id, r.Key)), true
+			keys = append(keys, fmt.Sprintf("node %d has %s", id, r.Key))
+			distinct[r.Key] = true
 		}
 		if r.Unstored > 0 {
 			all = append(all, finding.New(finding.BackupDamaged, "is missing %d offsets that were deleted before node %d could store them", r.Unstored, id).At(id))

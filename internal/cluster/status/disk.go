@@ -16,7 +16,8 @@ import (
 func (s *Cluster) addDisks(announced map[int32]*announce.Announcement) {
 	var low []string
 	var first *diskspace.Report // the disk that is low, or will be first
-	disks, soon := 0, 0
+	disks := 0
+	soon := 0
 	for _, id := range slices.Sorted(maps.Keys(announced)) {
 		d := announced[id].Disk
 		if r := announced[id].Recovery; d != nil && d.CopiesWait && r != nil && r.Copy != nil { // restores: see addRestore

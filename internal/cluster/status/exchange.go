@@ -30,7 +30,8 @@ func drainedFinding(n *Node) finding.Finding {
 // Otherwise status would advise starting the old broker again.
 func duringExchange(n *Node, f finding.Finding) finding.Finding {
 	exchange := finding.Describe(finding.Exchanging)
-	state, next := "it has not caught up", exchange.Next
+	state := "it has not caught up"
+	next := exchange.Next
 	switch f.Kind {
 	case finding.BrokerDown:
 		state = "nothing listens at its broker.bootstrap_server"

@@ -53,7 +53,11 @@ func (r *Reporter) Members() []Member {
 	for _, id := range r.node.KnownNodes(nodes) {
 		m := Member{ID: id, State: "member", Raft: r.node.Address(id), Witness: r.node.IsWitness(id), Problem: rejectedPeers[id].Text}
 		if n := nodes[id]; n != nil {
-			m.Raft, m.Incarnation, m.Witness, m.Excused, m.Drained = n.Raft, n.Incarnation, n.Witness, n.Excused, n.Drained
+			m.Raft = n.Raft
+			m.Incarnation = n.Incarnation
+			m.Witness = n.Witness
+			m.Excused = n.Excused
+			m.Drained = n.Drained
 			if n.State != fsm.NodeMember {
 				m.State = string(n.State)
 			}

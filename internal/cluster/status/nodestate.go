@@ -36,7 +36,8 @@ func nodeState(alive, stopping bool, heard, gone, now time.Time) NodeState {
 
 // addState adds the fields that this node derives, rather than the peer reports.
 func (r *Reporter) addState(n *Node, report *announce.Announcement, coordinator int32) {
-	now, heard := time.Now(), r.monitor.Heard(n.ID)
+	now := time.Now()
+	heard := r.monitor.Heard(n.ID)
 	n.Silent = -1
 	if !heard.IsZero() {
 		n.Silent = now.Sub(heard).Round(time.Millisecond)

@@ -37,7 +37,8 @@ func (r *Reporter) NotReadyReasons() (s NotReadyReasons) {
 			*first = err
 		}
 	}
-	s.Votes, s.Peers = r.membershipReason(own), r.peersReason(announced)
+	s.Votes = r.membershipReason(own)
+	s.Peers = r.peersReason(announced)
 	if why := safety.RestartObstacle(own); why != "" {
 		s.Restart = errors.New(why)
 	}

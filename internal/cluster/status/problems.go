@@ -102,7 +102,8 @@ func (s *Cluster) addFullLog(a *announce.Announcement, announced map[int32]*anno
 		}
 		_, leader := announce.AnnouncedLeader(rep.Group, announced)
 		copying = cmp.Or(copying, copyCause(a, rep.Group))
-		full, leads = true, leads || rep.Leading
+		full = true
+		leads = leads || rep.Leading
 		needed = needed || leader != nil && slices.Contains(leader.Log.FullFollowers, a.Node)
 	}
 

@@ -19,7 +19,8 @@ func (s *Cluster) addRefusedCause() {
 		for _, m := range s.replicasOf(&s.Nodes[i]) {
 			for _, p := range m.Offline {
 				if p.BatchKept && (first == nil || first.TopicID == p.TopicID && first.Partition == p.Partition) {
-					first, nodes = &p, append(nodes, s.Nodes[i].ID)
+					first = &p
+					nodes = append(nodes, s.Nodes[i].ID)
 				}
 			}
 		}

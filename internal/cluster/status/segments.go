@@ -29,7 +29,8 @@ func (s *Cluster) addSegments(n *Node) {
 
 	cost := fmt.Sprintf("the remaining data takes about %s instead of %s", progress.Estimate(r.ProduceSeconds), progress.Estimate(r.SegmentsSeconds))
 	if r.ProduceSeconds < r.SegmentsSeconds+1 {
-		records, fillers := copytime.Work{Bytes: 100 << 30}, copytime.Work{Fillers: 1e9}
+		records := copytime.Work{Bytes: 100 << 30}
+		fillers := copytime.Work{Fillers: 1e9}
 		cost = fmt.Sprintf("100 GiB take about %s instead of %s, and every billion offsets without a record %s more",
 			progress.Estimate(records.ByProduce().Seconds()), progress.Estimate(records.AsSegments().Seconds()), progress.Estimate(fillers.ByProduce().Seconds()))
 	}

@@ -12,7 +12,9 @@ import (
 // addDifferentSettings names the settings that should be the same on all nodes, and are not. A node that
 // does not announce a setting is not compared.
 func (s *Cluster) addDifferentSettings(announced map[int32]*announce.Announcement) {
-	values, first, differs := map[string][]string{}, map[string]string{}, map[string]bool{}
+	values := map[string][]string{}
+	first := map[string]string{}
+	differs := map[string]bool{}
 	for _, id := range slices.Sorted(maps.Keys(announced)) {
 		for line := range strings.SplitSeq(announced[id].Settings, "\n") {
 			key, value, ok := strings.Cut(line, "=")

@@ -27,12 +27,14 @@ func (r *Reporter) shareGroups() ShareGroups {
 			members[announce.ShownGroup(name)] += g.Catalog.Consumers.Groups[name].Members.Size()
 		}
 	})
-	s, announced := ShareGroups{Total: len(members)}, r.monitor.Announcements()
+	s := ShareGroups{Total: len(members)}
+	announced := r.monitor.Announcements()
 	for _, name := range slices.Sorted(maps.Keys(members))[:min(len(members), announce.MaxShareGroups)] {
 		g := ShareGroup{announce.ShareGroupReport{Name: name}, members[name]}
 		for _, a := range announced {
 			if i := slices.IndexFunc(a.ShareGroups, func(report announce.ShareGroupReport) bool { return report.Name == name }); i >= 0 {
-				g.Lag, g.Locks = g.Lag+a.ShareGroups[i].Lag, g.Locks+a.ShareGroups[i].Locks
+				g.Lag = g.Lag + a.ShareGroups[i].Lag
+				g.Locks = g.Locks + a.ShareGroups[i].Locks
 			}
 		}
 		s.Groups = append(s.Groups, g)

@@ -229,12 +229,15 @@ func (r *Reporter) describe(published *clientview.Published, announced map[int32
 		ShareGroups: r.shareGroups(), Floating: r.floatingAddresses(announced[r.self]), LeaderChanges: r.node.LeaderChanges(), Rebuilds: r.rebuilds()}
 	r.node.Catalog().Read(func(g *fsm.Group) { out.Unadopted = len(g.Catalog.Adoption.Waiting) })
 	_, registered := r.node.CatalogNodes()
-	listed, places := r.node.ListedNodes(registered), r.node.Placements()
+	listed := r.node.ListedNodes(registered)
+	places := r.node.Placements()
 
 	for _, id := range listed {
 		n := r.nodeStatus(id, announced[id], registered[id])
-		if why := rejected[id]; n.Problem == "" {
-			n.Problem, n.ProblemKind = why.Text, why.Kind
+		why := rejected[id]
+		if n.Problem == "" {
+			n.Problem = why.Text
+			n.ProblemKind = why.Kind
 		}
 		r.addRole(&n, registered[id])
 		r.addState(&n, announced[id], published.View.Coordinator)
@@ -324,7 +327,11 @@ func (r *Reporter) rejectedPeers(announced map[int32]*announce.Announcement) map
 func (r *Reporter) nodeStatus(id int32, a *announce.Announcement, reg *fsm.CatalogNode) Node {
 	n := Node{ID: id, Raft: r.node.Address(id), Broker: Broker{State: "unknown"}}
 	if reg != nil {
-		n.Kafka, n.Admin, n.Incarnation, n.Rack, n.Membership = reg.Listeners, reg.Admin, reg.Incarnation, reg.Rack, string(reg.State)
+		n.Kafka = reg.Listeners
+		n.Admin = reg.Admin
+		n.Incarnation = reg.Incarnation
+		n.Rack = reg.Rack
+		n.Membership = string(reg.State)
 		n.Drained = reg.Drained
 	}
 	if n.Drained {
@@ -333,17 +340,26 @@ func (r *Reporter) nodeStatus(id int32, a *announce.Announcement, reg *fsm.Catal
 	if a == nil {
 		return n
 	}
-	n.Alive, n.Version, n.Problem, n.Recovery, n.Rebuilds = true, a.Version, a.Problem, a.Recovery, a.Rebuilds
+	n.Alive = true
+	n.Version = a.Version
+	n.Problem = a.Problem
+	n.Recovery = a.Recovery
+	n.Rebuilds = a.Rebuilds
 	n.ProblemKind = a.Reason().Kind
-	n.Disk, n.Sync, n.Restore, n.Segments = a.Disk, a.Sync, a.Restore, a.Segments
+	n.Disk = a.Disk
+	n.Sync = a.Sync
+	n.Restore = a.Restore
+	n.Segments = a.Segments
 	if a.Clock.WallMs != 0 {
 		n.ClockOffset = new(a.Clock.OffsetSeconds)
 	}
 	if reg == nil && n.Problem == "" {
-		n.Problem, n.ProblemKind = "not in the catalog yet: clients do not see it", finding.NodeUnavailable
+		n.Problem = "not in the catalog yet: clients do not see it"
+		n.ProblemKind = finding.NodeUnavailable
 	}
 	if n.Membership == string(fsm.NodeJoining) && n.Problem == "" {
-		n.Problem, n.ProblemKind = "joining: not a voter in every Raft group yet", finding.NodeJoining
+		n.Problem = "joining: not a voter in every Raft group yet"
+		n.ProblemKind = finding.NodeJoining
 	}
 	n.Broker = Broker{State: "down", Kind: a.Broker.Kind, Error: a.Broker.Error, Fault: a.Broker.Fault, Profile: a.Broker.Profile}
 	if a.Broker.Up {

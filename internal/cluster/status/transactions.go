@@ -18,7 +18,8 @@ func (r *Reporter) addTransactions(s *Cluster) {
 	t := &s.Transactions
 	r.node.Catalog().Read(func(g *fsm.Group) {
 		ts := g.Catalog.Transactions
-		t.On, t.Reason = ts.On, ts.WhyOff
+		t.On = ts.On
+		t.Reason = ts.WhyOff
 		t.IDs, t.Open = ts.Count()
 		for _, d := range ts.Differences {
 			s.add(finding.New(finding.RecoveredTransaction, "after the recovery %s", d))

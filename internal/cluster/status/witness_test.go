@@ -12,7 +12,7 @@ func TestLogWait(t *testing.T) {
 		return &announce.FloorReport{WaitsFor: 2, RetainedBytes: percent, LimitBytes: 100, SecondsLeft: seconds}
 	}
 	at := func(index uint64, lag float64) *announce.Announcement {
-		rep := announce.GroupReport{AppliedIndex: index, LagReport: announce.LagReport{LagSeconds: lag}}
+		rep := announce.GroupReport{AppliedIndex: index, LagSeconds: lag}
 		return &announce.Announcement{Broker: announce.BrokerReport{Up: true}, Groups: []announce.GroupReport{rep, rep}}
 	}
 	onlyBarriers := at(496, 0) // the node that reports has started from a snapshot at a barrier

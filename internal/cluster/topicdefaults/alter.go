@@ -70,7 +70,8 @@ func (d *Defaults) commit(ctx context.Context, c broker.SettingsChange) error {
 // edited returns the defaults after a change. A new value takes effect at once. A deleted value stays in effect until the
 // brokers have reported the values from their config files.
 func edited(d fsm.Defaults, c broker.SettingsChange) fsm.Defaults {
-	set, inForce := make(map[string]string), make(map[string]string)
+	set := make(map[string]string)
+	inForce := make(map[string]string)
 	if !c.Replace {
 		maps.Copy(set, d.Set)
 	}
@@ -85,7 +86,8 @@ func edited(d fsm.Defaults, c broker.SettingsChange) fsm.Defaults {
 			inForce[name] = strings.TrimSpace(set[e.Name])
 		}
 	}
-	d.Set, d.InForce = set, inForce
+	d.Set = set
+	d.InForce = inForce
 	return d
 }
 

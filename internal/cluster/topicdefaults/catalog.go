@@ -103,7 +103,8 @@ func (d *Defaults) catalogLoop(ctx context.Context) {
 
 // record proposes the defaults that follow from what the brokers report, if they have changed.
 func (d *Defaults) record(ctx context.Context) {
-	members, brokers := d.cfg.Nodes(), d.brokers()
+	members := d.cfg.Nodes()
+	brokers := d.brokers()
 	d.mu.Lock()
 	k := d.knowledge(members, brokers)
 	d.mu.Unlock()

@@ -134,7 +134,8 @@ func (k knowledge) majority(is func(node int32) bool) bool { return quorum.Inclu
 // next returns the defaults to store in the catalog. One broker is enough to retain more data. Retaining less needs fresh
 // reports from a majority, and no known broker that retains more.
 func (k knowledge) next() fsm.Defaults {
-	next, reported := k.kept, k.reported()
+	next := k.kept
+	reported := k.reported()
 	next.InForce = k.inherited()
 	next.Bans = k.remainingBans()
 	for _, name := range safetyCritical {
@@ -146,7 +147,8 @@ func (k knowledge) next() fsm.Defaults {
 		}
 	}
 	if !next.TakenOver && k.count(k.fresh) == len(k.brokers) {
-		next.Set, next.TakenOver = k.defaultsToImport(reported), true
+		next.Set = k.defaultsToImport(reported)
+		next.TakenOver = true
 	}
 	return next
 }

@@ -20,7 +20,8 @@ func isSetting(name string) bool { return !strings.HasPrefix(name, "lockstep.") 
 func (k knowledge) inherited() map[string]string {
 	earlier := maps.Clone(k.nodes)
 	maps.DeleteFunc(earlier, func(_ int32, settings map[string]string) bool { return settings[synonyms.BeforeKafka4] == "" })
-	reported, out := merge(earlier), make(map[string]string)
+	reported := merge(earlier)
+	out := make(map[string]string)
 	for _, name := range synonyms.TimestampLimits {
 		// A cluster-wide config masks the broker's own value, and may be deleted later, so it is not inherited.
 		_, set := k.kept.Set[synonyms.BrokerSettingOf(name)]

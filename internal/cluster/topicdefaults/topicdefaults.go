@@ -139,7 +139,8 @@ func New(cfg Config) *Defaults {
 // Open starts to read the broker's settings and to exchange them.
 func (d *Defaults) Open() {
 	ctx, cancel := context.WithCancel(context.Background())
-	d.cancel, d.began = cancel, time.Now()
+	d.cancel = cancel
+	d.began = time.Now()
 	d.wg.Go(func() { d.askLoop(ctx) })
 	d.wg.Go(func() { d.tellLoop(ctx) })
 	if d.cfg.Catalog != nil {
@@ -362,7 +363,8 @@ func (d *Defaults) noteReport(node int32, settings map[string]string, r *report)
 	d.mu.Lock()
 	old, known := d.nodes[node]
 	changed := !known || !maps.Equal(old, settings) || !reflect.DeepEqual(d.reports[node], r)
-	d.nodes[node], d.reports[node] = settings, r
+	d.nodes[node] = settings
+	d.reports[node] = r
 	d.mu.Unlock()
 	if changed {
 		d.publish()
@@ -373,7 +375,8 @@ func (d *Defaults) noteReport(node int32, settings map[string]string, r *report)
 
 // publish sets a new state if something has changed.
 func (d *Defaults) publish() {
-	members, brokers := d.cfg.Nodes(), d.brokers()
+	members := d.cfg.Nodes()
+	brokers := d.brokers()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	k := d.knowledge(members, brokers)

@@ -173,7 +173,9 @@ func (d *drill) kill(ctx context.Context) (killed time.Duration, err error) {
 	}
 	victim := leaders[0]
 	r := &d.result
-	r.Topic, r.Killed, r.Partition = d.cfg.Topic, victim, 0
+	r.Topic = d.cfg.Topic
+	r.Killed = victim
+	r.Partition = 0
 	for p, l := range leaders {
 		if l == victim {
 			d.led = append(d.led, int32(p))

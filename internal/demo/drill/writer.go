@@ -73,8 +73,11 @@ func (w *writer) now() time.Duration { return time.Since(w.began) }
 func (w *writer) prepare(ctx context.Context) error {
 	create := kmsg.NewPtrCreateTopicsRequest()
 	topic := kmsg.NewCreateTopicsRequestTopic()
-	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = w.topic, partitions, -1
-	create.Topics, create.TimeoutMillis = append(create.Topics, topic), 15_000
+	topic.Topic = w.topic
+	topic.NumPartitions = partitions
+	topic.ReplicationFactor = -1
+	create.Topics = append(create.Topics, topic)
+	create.TimeoutMillis = 15_000
 	resp, err := create.RequestWith(ctx, w.client)
 	if err != nil {
 		return fmt.Errorf("create topic %s: %w", w.topic, err)
@@ -106,7 +109,7 @@ func (w *writer) awaitLeaders(ctx context.Context) ([]int32, error) {
 func (w *writer) leaders(ctx context.Context) ([]int32, error) {
 	ask := kmsg.NewPtrMetadataRequest()
 	topic := kmsg.NewMetadataRequestTopic()
-	topic.Topic = kmsg.StringPtr(w.topic)
+	topic.Topic = new(w.topic)
 	ask.Topics = append(ask.Topics, topic)
 	resp, err := ask.RequestWith(ctx, w.client)
 	if err != nil {
@@ -163,7 +166,9 @@ func (w *writer) done(n int, offset int64, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	rec := &w.records[n]
-	rec.done, rec.offset, rec.acked = w.now(), offset, err == nil
+	rec.done = w.now()
+	rec.offset = offset
+	rec.acked = err == nil
 	if rec.acked {
 		w.last[rec.partition] = max(w.last[rec.partition], rec.at)
 	} else {
@@ -179,7 +184,8 @@ func (w *writer) awaitAcks(ctx context.Context, since time.Duration) error {
 	for {
 		w.mu.Lock()
 		missing := slices.IndexFunc(w.last[:], func(at time.Duration) bool { return at <= since })
-		more, why := w.more, w.failure
+		more := w.more
+		why := w.failure
 		w.mu.Unlock()
 		if missing < 0 {
 			return nil

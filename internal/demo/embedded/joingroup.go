@@ -23,6 +23,8 @@ func uncountable(req *kmsg.JoinGroupRequest) bool {
 // inconsistent returns a response with INCONSISTENT_GROUP_PROTOCOL.
 func inconsistent(req *kmsg.JoinGroupRequest) *kmsg.JoinGroupResponse {
 	resp := req.ResponseKind().(*kmsg.JoinGroupResponse)
-	resp.ErrorCode, resp.Generation, resp.MemberID = kerr.InconsistentGroupProtocol.Code, -1, req.MemberID
+	resp.ErrorCode = kerr.InconsistentGroupProtocol.Code
+	resp.Generation = -1
+	resp.MemberID = req.MemberID
 	return resp
 }

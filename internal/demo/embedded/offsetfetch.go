@@ -32,8 +32,10 @@ func nothingCommitted(req *kmsg.OffsetFetchRequest) *kmsg.OffsetFetchResponse {
 		rt.Topic = t.Topic
 		for _, p := range t.Partitions {
 			rp := kmsg.NewOffsetFetchResponseTopicPartition()
-			rp.Partition, rp.Offset, rp.LeaderEpoch = p, -1, -1
-			rp.Metadata = kmsg.StringPtr("")
+			rp.Partition = p
+			rp.Offset = -1
+			rp.LeaderEpoch = -1
+			rp.Metadata = new("")
 			rt.Partitions = append(rt.Partitions, rp)
 		}
 		resp.Topics = append(resp.Topics, rt)
@@ -43,11 +45,14 @@ func nothingCommitted(req *kmsg.OffsetFetchRequest) *kmsg.OffsetFetchResponse {
 		rg.Group = g.Group
 		for _, t := range g.Topics {
 			rt := kmsg.NewOffsetFetchResponseGroupTopic()
-			rt.Topic, rt.TopicID = t.Topic, t.TopicID
+			rt.Topic = t.Topic
+			rt.TopicID = t.TopicID
 			for _, p := range t.Partitions {
 				rp := kmsg.NewOffsetFetchResponseGroupTopicPartition()
-				rp.Partition, rp.Offset, rp.LeaderEpoch = p, -1, -1
-				rp.Metadata = kmsg.StringPtr("")
+				rp.Partition = p
+				rp.Offset = -1
+				rp.LeaderEpoch = -1
+				rp.Metadata = new("")
 				rt.Partitions = append(rt.Partitions, rp)
 			}
 			rg.Topics = append(rg.Topics, rt)

@@ -81,7 +81,9 @@ func (p *partition) note(b kafkawire.Batch, offset int64) {
 		p.producers[id] = known
 	}
 	if known.epoch != b.ProducerEpoch() {
-		known.epoch, known.next, known.recent = b.ProducerEpoch(), 0, nil
+		known.epoch = b.ProducerEpoch()
+		known.next = 0
+		known.recent = nil
 	}
 	first, open := p.open[id]
 	if !b.IsControl() {
@@ -193,7 +195,8 @@ func (f *front) readLog(name string, number int32, from, end int64) error {
 			return err
 		}
 		eachBatch(resp.Topics[0].Partitions[0].RecordBatches, func(b kafkawire.Batch) bool {
-			if from = endOf(b); !disguised(b) {
+			from = endOf(b)
+			if !disguised(b) {
 				return true
 			}
 			var p *partition

@@ -44,7 +44,8 @@ func (f *front) fetch(ctx context.Context, kfakeConn net.Conn, req *kmsg.FetchRe
 func (f *front) show(resp *kmsg.FetchResponse, committed bool) (emptied bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	had, has := false, false
+	had := false
+	has := false
 	for _, t := range resp.Topics {
 		for i := range t.Partitions {
 			part := &t.Partitions[i]
@@ -65,7 +66,8 @@ func (p *partition) show(part *kmsg.FetchResponseTopicPartition, committed bool)
 		if committed && endOf(b) > part.LastStableOffset {
 			return false
 		}
-		if end = endOf(b); disguised(b) {
+		end = endOf(b)
+		if disguised(b) {
 			toggleDisguise(b)
 		}
 		return true
@@ -77,7 +79,11 @@ func (p *partition) show(part *kmsg.FetchResponseTopicPartition, committed bool)
 
 // listOffsets ends a log at its last stable offset for read_committed.
 func (f *front) listOffsets(kfakeConn net.Conn, req *kmsg.ListOffsetsRequest) (kmsg.Response, error) {
-	const latest, earliest, earliestLocal = -1, -2, -4
+	const (
+		latest        = -1
+		earliest      = -2
+		earliestLocal = -4
+	)
 	resp, err := ask[*kmsg.ListOffsetsResponse](kfakeConn, req)
 	if err != nil || req.IsolationLevel != readCommitted {
 		return resp, err
@@ -98,11 +104,15 @@ func (f *front) listOffsets(kfakeConn net.Conn, req *kmsg.ListOffsetsRequest) (k
 				continue
 			}
 			info := f.cluster.PartitionInfo(t.Topic, part.Partition)
-			switch stable, timestamp := p.stable(info.LogStartOffset, info.LastStableOffset), asked[place{t.Topic, part.Partition}]; {
+			stable := p.stable(info.LogStartOffset, info.LastStableOffset)
+			timestamp := asked[place{t.Topic, part.Partition}]
+			switch {
 			case timestamp == latest:
 				part.Offset = min(part.Offset, stable)
 			case timestamp != earliest && timestamp != earliestLocal && part.Offset >= stable:
-				part.Offset, part.Timestamp, part.LeaderEpoch = -1, -1, -1
+				part.Offset = -1
+				part.Timestamp = -1
+				part.LeaderEpoch = -1
 			}
 		}
 	}

@@ -44,7 +44,9 @@ func (f *front) produce(req *kmsg.ProduceRequest) (*kmsg.ProduceResponse, error)
 // directResponse returns the response for a batch that is not passed to kfake.
 func directResponse(at place, code int16, offset int64) kmsg.ProduceResponseTopic {
 	p := kmsg.NewProduceResponseTopicPartition()
-	p.Partition, p.ErrorCode, p.BaseOffset = at.partition, code, offset
+	p.Partition = at.partition
+	p.ErrorCode = code
+	p.BaseOffset = offset
 	return kmsg.ProduceResponseTopic{Topic: at.topic, Partitions: []kmsg.ProduceResponseTopicPartition{p}}
 }
 
@@ -57,7 +59,9 @@ func (f *front) append(req *kmsg.ProduceRequest, batches map[place]kafkawire.Bat
 		if err != nil {
 			return nil, err
 		}
-		fresh, code, offset := false, kerr.UnknownTopicOrPartition.Code, int64(-1)
+		fresh := false
+		code := kerr.UnknownTopicOrPartition.Code
+		offset := int64(-1)
 		if p != nil {
 			fresh, code, offset = p.judge(b)
 		}

@@ -21,7 +21,8 @@ import (
 func (c *Coordinator) setTargetCount(modern *modernGroup, partitions int) {
 	reserved := max(partitions, modern.ownedCount)
 	c.totalReserved.Add(int64(reserved - modern.reservedCount))
-	modern.targetCount, modern.reservedCount = partitions, reserved
+	modern.targetCount = partitions
+	modern.reservedCount = reserved
 }
 
 // extraReservation returns by how much a new target assignment would raise the group's reservation. If a subscription has changed while
@@ -35,8 +36,10 @@ func (g *modernGroup) extraReservation(targetCount int, changed bool) int {
 
 // shrinkOwners frees the memory of revoked partitions. A Go map never shrinks, and an empty group lives as long as its offsets.
 func (g *modernGroup) shrinkOwners() {
-	if g.maxOwnersLen = max(g.maxOwnersLen, len(g.owners)); 4*len(g.owners) < g.maxOwnersLen {
-		g.owners, g.maxOwnersLen = maps.Collect(maps.All(g.owners)), len(g.owners)
+	g.maxOwnersLen = max(g.maxOwnersLen, len(g.owners))
+	if 4*len(g.owners) < g.maxOwnersLen {
+		g.owners = maps.Collect(maps.All(g.owners))
+		g.maxOwnersLen = len(g.owners)
 	}
 }
 
@@ -51,7 +54,8 @@ func (c *Coordinator) releaseReservation(modern *modernGroup) {
 // checkAssignmentLimit returns a refusal if the group cannot reserve the extra partitions. A group that is not running yet is refused at
 // half of the limit, so that the topics of running groups can still grow.
 func (c *Coordinator) checkAssignmentLimit(group string, extra int, isRunning bool) *refusal {
-	limit, reserved := c.settings().MaxAssignedPartitions, int(c.totalReserved.Load())
+	limit := c.settings().MaxAssignedPartitions
+	reserved := int(c.totalReserved.Load())
 	if !isRunning {
 		limit /= 2
 	}
@@ -81,7 +85,8 @@ func (r *pastRefusal) isRecent() bool { return r != nil && time.Since(r.at) < re
 
 // Findings reports the limits that refuse groups, and warns when the limit for new groups is half used. It does not block.
 func (c *Coordinator) Findings() (all []finding.Finding) {
-	reserved, limit := int(c.totalReserved.Load()), c.settings().MaxAssignedPartitions
+	reserved := int(c.totalReserved.Load())
+	limit := c.settings().MaxAssignedPartitions
 	text := fmt.Sprintf("the members of all groups have %d partitions and tasks; new groups are refused above %d, "+
 		"and running groups cannot grow above %d", reserved, limit/2, limit)
 	const next = "raise limits.memory_budget on all nodes"

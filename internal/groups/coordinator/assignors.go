@@ -49,7 +49,8 @@ func subscribersByTopic(members []*subscriber, partitions map[uint64]int32) map[
 // assignRange gives each subscriber of a topic a contiguous range of its partitions.
 func assignRange(members []*subscriber, partitions map[uint64]int32) {
 	for topic, subscribers := range subscribersByTopic(members, partitions) {
-		quota, extra := partitions[topic]/int32(len(subscribers)), partitions[topic]%int32(len(subscribers))
+		quota := partitions[topic] / int32(len(subscribers))
+		extra := partitions[topic] % int32(len(subscribers))
 		next := int32(0)
 		for i, m := range subscribers {
 			end := next + quota
@@ -90,8 +91,11 @@ func assignUniform(members []*subscriber, partitions map[uint64]int32) {
 	for moved := true; moved; { // each move makes the loads more even, so the loop ends
 		moved = false
 		for _, tp := range all {
-			if from, to := owner[tp], leastLoadedFor(tp); from.load > to.load+1 {
-				owner[tp], moved = to, true
+			from := owner[tp]
+			to := leastLoadedFor(tp)
+			if from.load > to.load+1 {
+				owner[tp] = to
+				moved = true
 				from.load--
 				to.load++
 			}
@@ -122,7 +126,9 @@ const shareAssignor = "simple"
 // partition. A client acquires records from all nodes at once, so a member with every partition would lock more records than it needs.
 // Topics with the same subscribers form a pool, and are balanced together.
 func assignShared(members []*subscriber, partitions map[uint64]int32) {
-	topics, subscribers, oldReaders := subscribersByTopic(members, partitions), make(map[uint64][]byte), make(map[fsm.TP][]*subscriber)
+	topics := subscribersByTopic(members, partitions)
+	subscribers := make(map[uint64][]byte)
+	oldReaders := make(map[fsm.TP][]*subscriber)
 	for i, m := range members {
 		for _, t := range m.topics {
 			subscribers[t] = binary.AppendUvarint(subscribers[t], uint64(i))
@@ -167,7 +173,9 @@ func assignPool(pool []fsm.TP, members []*subscriber, oldReaders map[fsm.TP][]*s
 				if from != nil {
 					from.load--
 				}
-				current[j], to.load, moved = to, to.load+1, true
+				current[j] = to
+				to.load++
+				moved = true
 			}
 		}
 	}

@@ -16,7 +16,8 @@ import (
 // member when to rejoin.
 
 func (c *Coordinator) joinModernGroup(g *group, j *joinRequest) {
-	modern, offered := g.modern, j.offeredProtocols()
+	modern := g.modern
+	offered := j.offeredProtocols()
 	if _, ok := modern.commonProtocol(offered); !ok || j.ProtocolType != consumerProtocol {
 		j.refuse(kerr.InconsistentGroupProtocol.Code, j.MemberID)
 		return
@@ -70,7 +71,10 @@ func (j *joinRequest) asHeartbeat(modern *modernGroup, id string, s *kmsg.Consum
 			m.joinSyncTimer.set(ms(m.RebalanceMs))
 		}
 		r := kmsg.NewPtrJoinGroupResponse()
-		r.Generation, r.MemberID, r.ProtocolType, r.Protocol = resp.MemberEpoch, id, new(consumerProtocol), &h.classic.Protocols[0].Name
+		r.Generation = resp.MemberEpoch
+		r.MemberID = id
+		r.ProtocolType = new(consumerProtocol)
+		r.Protocol = &h.classic.Protocols[0].Name
 		j.respond(r)
 	}
 	return h
@@ -170,7 +174,8 @@ func (c *Coordinator) fillSyncResponse(g *group, req *kmsg.SyncGroupRequest, r *
 	if m.Epoch < g.modern.AssignmentEpoch && len(m.Revoking) == 0 {
 		return m.requestRejoin()
 	}
-	r.ProtocolType, r.Protocol = new(consumerProtocol), &m.Classic.Protocols[i].Name
+	r.ProtocolType = new(consumerProtocol)
+	r.Protocol = &m.Classic.Protocols[i].Name
 	r.MemberAssignment = c.latestTopics().encodeAssignment(&m.ModernMember)
 	return codeNone
 }
@@ -178,7 +183,8 @@ func (c *Coordinator) fillSyncResponse(g *group, req *kmsg.SyncGroupRequest, r *
 // classicLeaveFromModernGroup handles LeaveGroup. It removes classic members, and any static member that is named by instance id.
 func (c *Coordinator) classicLeaveFromModernGroup(g *group, req *kmsg.LeaveGroupRequest, respond func(*kmsg.LeaveGroupResponse),
 	onClose func()) {
-	modern, r := g.modern, kmsg.NewPtrLeaveGroupResponse()
+	modern := g.modern
+	r := kmsg.NewPtrLeaveGroupResponse()
 	var ids []string
 	leave := func(id string, instance *string) (code int16) {
 		if instance == nil {

@@ -18,7 +18,8 @@ type Committer struct {
 
 // Commit validates the committer and commits its offsets. done gets one error code for all partitions, or one for each.
 func (c *Coordinator) Commit(sender Committer, commit consumers.OffsetCommit, done func(code int16, codes []int16)) {
-	commit.Epoch, commit.Member = int64(c.term), sender.Generation >= 0
+	commit.Epoch = int64(c.term)
+	commit.Member = sender.Generation >= 0
 	cmd := fsm.CommitCommand([]consumers.OffsetCommit{commit})
 	if !c.fitsInEntry(cmd) {
 		done(kerr.InvalidCommitOffsetSize.Code, nil)
@@ -90,7 +91,8 @@ func (c *Coordinator) commitOwned(g *group, m *modernMember, epoch int32, commit
 	var indexes []int // the index in commit.Offsets of each accepted offset
 	for i, o := range commit.Offsets {
 		if g.modern.hasOwnedSince(m, topics, o.TP, epoch) {
-			offsets, indexes = append(offsets, o), append(indexes, i)
+			offsets = append(offsets, o)
+			indexes = append(indexes, i)
 		} else {
 			codes[i] = kerr.StaleMemberEpoch.Code
 		}

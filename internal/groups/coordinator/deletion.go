@@ -166,7 +166,8 @@ func (c *Coordinator) isUnknown(name string) bool {
 
 // respondUnknown responds with GROUP_ID_NOT_FOUND after a quorum check, because a deposed coordinator may not know a new group.
 func (c *Coordinator) respondUnknown(done func(code int16)) {
-	if c.unknownGroupDeletions = append(c.unknownGroupDeletions, done); len(c.unknownGroupDeletions) == 1 {
+	c.unknownGroupDeletions = append(c.unknownGroupDeletions, done)
+	if len(c.unknownGroupDeletions) == 1 {
 		c.confirmUnknown()
 	}
 }
@@ -184,7 +185,8 @@ func (c *Coordinator) confirmUnknown() {
 		for _, done := range c.unknownGroupDeletions[:n] {
 			done(code)
 		}
-		if c.unknownGroupDeletions = slices.Clone(c.unknownGroupDeletions[n:]); len(c.unknownGroupDeletions) > 0 {
+		c.unknownGroupDeletions = slices.Clone(c.unknownGroupDeletions[n:])
+		if len(c.unknownGroupDeletions) > 0 {
 			c.confirmUnknown()
 		}
 	})

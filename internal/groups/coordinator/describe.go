@@ -20,13 +20,17 @@ func (c *Coordinator) Describe(name string) (d kmsg.DescribeGroupsResponseGroup,
 		d.State = "Dead"
 		return d, true
 	}
-	d.State, d.ProtocolType = g.state.String(), g.protocolType
+	d.State = g.state.String()
+	d.ProtocolType = g.protocolType
 	if g.state == stable {
 		d.Protocol = g.protocol
 	}
 	for _, m := range g.memberList {
 		one := kmsg.NewDescribeGroupsResponseGroupMember()
-		one.MemberID, one.ClientID, one.ClientHost, one.MemberAssignment = m.ID, m.ClientID, m.ClientHost, m.assignment
+		one.MemberID = m.ID
+		one.ClientID = m.ClientID
+		one.ClientHost = m.ClientHost
+		one.MemberAssignment = m.assignment
 		one.InstanceID = nullable(m.Instance)
 		if g.state == stable {
 			one.ProtocolMetadata = m.metadata(g.protocol)
@@ -45,9 +49,13 @@ func (c *Coordinator) List() []kmsg.ListGroupsResponseGroup {
 	all := make([]kmsg.ListGroupsResponseGroup, 0, len(c.groups))
 	for name, g := range c.groups {
 		one := kmsg.NewListGroupsResponseGroup()
-		one.Group, one.ProtocolType, one.GroupState, one.GroupType = name, g.protocolType, g.state.String(), "classic"
+		one.Group = name
+		one.ProtocolType = g.protocolType
+		one.GroupState = g.state.String()
+		one.GroupType = "classic"
 		if g.modern != nil {
-			one.GroupState, one.GroupType = g.modern.state(topics), g.typeName()
+			one.GroupState = g.modern.state(topics)
+			one.GroupType = g.typeName()
 		}
 		all = append(all, one)
 	}
@@ -74,22 +82,31 @@ func (c *Coordinator) describeModernGroup(name, typeName string) (d kmsg.Consume
 	if g == nil || g.modern == nil || g.typeName() != typeName {
 		return d, false
 	}
-	modern, topics := g.modern, c.latestTopics()
+	modern := g.modern
+	topics := c.latestTopics()
 	all := modern.sortedMembers()
 	for _, m := range all {
 		one := kmsg.NewConsumerGroupDescribeResponseGroupMember()
-		one.MemberID, one.MemberEpoch, one.ClientID, one.ClientHost = m.ID, m.Epoch, m.ClientID, m.ClientHost
+		one.MemberID = m.ID
+		one.MemberEpoch = m.Epoch
+		one.ClientID = m.ClientID
+		one.ClientHost = m.ClientHost
 		one.MemberType = memberTypeConsumer
 		if m.Classic != nil {
 			one.MemberType = memberTypeClassic
 		}
-		one.SubscribedTopics, one.SubscribedTopicRegex = m.Topics, kmsg.StringPtr(m.Pattern)
-		one.InstanceID, one.RackID = nullable(m.Instance), nullable(m.Rack)
-		one.Assignment, one.TargetAssignment = topics.describeAssignment(m.Assigned), topics.describeAssignment(m.Target)
+		one.SubscribedTopics = m.Topics
+		one.SubscribedTopicRegex = new(m.Pattern)
+		one.InstanceID = nullable(m.Instance)
+		one.RackID = nullable(m.Rack)
+		one.Assignment = topics.describeAssignment(m.Assigned)
+		one.TargetAssignment = topics.describeAssignment(m.Target)
 		d.Members = append(d.Members, one)
 	}
-	d.State, d.AssignorName = modern.state(topics), preferredAssignor(all)
-	d.Epoch, d.AssignmentEpoch = modern.GroupEpoch, modern.AssignmentEpoch
+	d.State = modern.state(topics)
+	d.AssignorName = preferredAssignor(all)
+	d.Epoch = modern.GroupEpoch
+	d.AssignmentEpoch = modern.AssignmentEpoch
 	return d, true
 }
 
@@ -103,7 +120,8 @@ func (t *Topics) describeAssignment(partitions []fsm.TP) kmsg.Assignment {
 		}
 		if n := len(a.TopicPartitions); n == 0 || a.TopicPartitions[n-1].Topic != name {
 			one := kmsg.NewAssignmentTopicPartition()
-			one.TopicID, one.Topic = t.kafkaID(tp.Topic), name
+			one.TopicID = t.kafkaID(tp.Topic)
+			one.Topic = name
 			a.TopicPartitions = append(a.TopicPartitions, one)
 		}
 		last := &a.TopicPartitions[len(a.TopicPartitions)-1]

@@ -132,7 +132,7 @@ func (s *fuzzClient) group(usual string) string {
 	return mostly(s, usual, "", "g", "e", "s", longestText, longestText+"x")
 }
 
-func (s *fuzzClient) instance() *string { return oneOf(s, nil, nil, kmsg.StringPtr(s.text("static"))) }
+func (s *fuzzClient) instance() *string { return oneOf(s, nil, nil, new(s.text("static"))) }
 
 // member picks the sender of a request. The caller passes the identity from the response to answered.
 func (s *fuzzClient) member() (m identity, answered func(identity)) {
@@ -174,7 +174,7 @@ func (s *fuzzClient) sendHeartbeat() {
 	m, answered := s.member()
 	r := &kmsg.ConsumerGroupHeartbeatRequest{Version: oneOf[int16](s, 0, 1), Group: s.group("e"), MemberID: m.id, MemberEpoch: m.epoch,
 		InstanceID: s.instance(), RebalanceTimeoutMillis: s.number(3_000), SubscribedTopicNames: []string{s.text("orders"), string(s.bytes())},
-		SubscribedTopicRegex: mostly(s, nil, kmsg.StringPtr(".*"), kmsg.StringPtr(""), kmsg.StringPtr("(")),
+		SubscribedTopicRegex: mostly(s, nil, new(".*"), new(""), new("(")),
 		Topics:               oneOf(s, []kmsg.ConsumerGroupHeartbeatRequestTopic{}, nil)}
 	h := &ModernHeartbeat{ConsumerGroupHeartbeatRequest: r, Respond: func(r *kmsg.ConsumerGroupHeartbeatResponse) {
 		if r.MemberID != nil {

@@ -106,7 +106,9 @@ func (c *Coordinator) load(g *group, stored Committed) error {
 
 // loadGeneration restores a generation into an empty group. assignments is nil if the group leader has not sent them yet.
 func (c *Coordinator) loadGeneration(g *group, number int32, roster consumers.Roster, assignments [][]byte) {
-	g.generation, g.protocolType, g.protocol = number, roster.ProtocolType, roster.Protocol
+	g.generation = number
+	g.protocolType = roster.ProtocolType
+	g.protocol = roster.Protocol
 	for i := range roster.Members {
 		m := &classicMember{GroupMember: roster.Members[i], pendingSync: assignments == nil}
 		if assignments != nil {
@@ -120,7 +122,8 @@ func (c *Coordinator) loadGeneration(g *group, number int32, roster consumers.Ro
 	case len(roster.Members) == 0:
 		g.state = empty
 	case assignments != nil:
-		if g.state = stable; roster.Leader == "" { // a downgraded group must rebalance to get a leader
+		g.state = stable
+		if roster.Leader == "" { // a downgraded group must rebalance to get a leader
 			c.prepareRebalance(g)
 		}
 	default:
@@ -305,7 +308,8 @@ func (m *classicMember) metadata(protocol string) []byte {
 
 func (m *classicMember) failJoin(code int16) {
 	r := kmsg.NewPtrJoinGroupResponse()
-	r.ErrorCode, r.Generation = code, -1
+	r.ErrorCode = code
+	r.Generation = -1
 	if code != kerr.UnknownMemberID.Code {
 		r.MemberID = m.ID
 	}

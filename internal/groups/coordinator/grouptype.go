@@ -108,7 +108,8 @@ func (consumerType) needsFullResponse(h *ModernHeartbeat, _ *consumers.ModernMem
 
 func (consumerType) respond(c *Coordinator, _ *group, h *ModernHeartbeat, cfg modernConfig, m *consumers.ModernMember, full bool) {
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
-	resp.MemberID, resp.MemberEpoch = kmsg.StringPtr(m.ID), m.Epoch
+	resp.MemberID = new(m.ID)
+	resp.MemberEpoch = m.Epoch
 	resp.HeartbeatIntervalMillis = int32(cfg.heartbeat.Milliseconds())
 	if full {
 		a := kmsg.NewConsumerGroupHeartbeatResponseAssignment()

@@ -59,7 +59,8 @@ func (c *Coordinator) Leave(req *kmsg.LeaveGroupRequest, respond func(*kmsg.Leav
 		left := req.Version < 3 && r.ErrorCode == codeNone
 		for _, m := range req.Members {
 			one := kmsg.NewLeaveGroupResponseMember()
-			one.MemberID, one.InstanceID = m.MemberID, m.InstanceID
+			one.MemberID = m.MemberID
+			one.InstanceID = m.InstanceID
 			one.ErrorCode = g.leave(m.MemberID, m.InstanceID)
 			left = left || one.ErrorCode == codeNone
 			r.Members = append(r.Members, one)

@@ -28,7 +28,9 @@ type joinRequest struct {
 
 func (j *joinRequest) refuse(code int16, memberID string) {
 	r := kmsg.NewPtrJoinGroupResponse()
-	r.ErrorCode, r.MemberID, r.Generation = code, memberID, -1
+	r.ErrorCode = code
+	r.MemberID = memberID
+	r.Generation = -1
 	j.respond(r)
 }
 
@@ -196,7 +198,7 @@ func (m *classicMember) hasSameProtocols(protocols []kmsg.JoinGroupRequestProtoc
 
 // addMember adds a member, which waits for the next generation.
 func (c *Coordinator) addMember(g *group, id string, j *joinRequest) {
-	m := &classicMember{GroupMember: consumers.GroupMember{ID: id, ClientID: j.client.ID, ClientHost: j.client.Host}, isNew: true}
+	m := &classicMember{ID: id, ClientID: j.client.ID, ClientHost: j.client.Host, isNew: true}
 	if j.InstanceID != nil {
 		m.Instance = *j.InstanceID
 	}
@@ -213,7 +215,8 @@ func (c *Coordinator) addMember(g *group, id string, j *joinRequest) {
 // updateMember stores the timeouts and protocols of a JoinGroup, and keeps the request waiting for its response.
 func (g *group) updateMember(m *classicMember, j *joinRequest) {
 	g.addToTotals(m, -1)
-	m.SessionMs, m.RebalanceMs = j.SessionTimeoutMillis, j.rebalanceMs()
+	m.SessionMs = j.SessionTimeoutMillis
+	m.RebalanceMs = j.rebalanceMs()
 	m.Protocols = j.offeredProtocols()
 	g.addToTotals(m, 1)
 	m.failJoin(kerr.RebalanceInProgress.Code) // fail any earlier JoinGroup, whose connection is gone
@@ -240,7 +243,8 @@ func (c *Coordinator) replaceStaticMember(g *group, old *classicMember, id strin
 		r.SkipAssignment = j.Version >= 9 && g.leader == id
 		if j.Version < 9 && g.leader == id {
 			// Older versions have no SkipAssignment. Hide that the member is the leader, or it would compute a needless assignment.
-			r.LeaderID, r.Members = old.ID, nil
+			r.LeaderID = old.ID
+			r.Members = nil
 		}
 		next.completeJoin(r)
 	})
@@ -253,7 +257,8 @@ func (g *group) swapMember(c *Coordinator, old, next *classicMember) {
 	g.addToTotals(old, -1)
 	g.addToTotals(next, 1)
 	delete(g.members, old.ID)
-	g.members[next.ID], g.staticMembers[next.Instance] = next, next.ID
+	g.members[next.ID] = next
+	g.staticMembers[next.Instance] = next.ID
 	if g.leader == old.ID {
 		g.leader = next.ID
 	}
@@ -262,14 +267,18 @@ func (g *group) swapMember(c *Coordinator, old, next *classicMember) {
 // joinResponse returns the JoinGroup response for a member of the current generation.
 func (g *group) joinResponse(m *classicMember) *kmsg.JoinGroupResponse {
 	r := kmsg.NewPtrJoinGroupResponse()
-	r.Generation, r.ProtocolType, r.Protocol = g.generation, kmsg.StringPtr(g.protocolType), kmsg.StringPtr(g.protocol)
-	r.LeaderID, r.MemberID = g.leader, m.ID
+	r.Generation = g.generation
+	r.ProtocolType = new(g.protocolType)
+	r.Protocol = new(g.protocol)
+	r.LeaderID = g.leader
+	r.MemberID = m.ID
 	if g.leader != m.ID {
 		return r
 	}
 	for _, o := range g.memberList {
 		one := kmsg.NewJoinGroupResponseMember()
-		one.MemberID, one.ProtocolMetadata = o.ID, o.metadata(g.protocol)
+		one.MemberID = o.ID
+		one.ProtocolMetadata = o.metadata(g.protocol)
 		one.InstanceID = nullable(o.Instance)
 		r.Members = append(r.Members, one)
 	}
@@ -280,6 +289,7 @@ func (g *group) joinResponse(m *classicMember) *kmsg.JoinGroupResponse {
 func newUUID() string {
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // never fails
-	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
+	b[6] = b[6]&0x0f | 0x40
+	b[8] = b[8]&0x3f | 0x80
 	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }

@@ -144,11 +144,13 @@ func (r recentID) bytes() int { return pendingOverhead + len(r.group) + len(r.id
 // or asks for another. Refusing new ids instead would let one client lock out all others.
 func (c *Coordinator) recordPendingID(next recentID) {
 	r := &c.recentIDs
-	r.ids, r.bytes = append(r.ids, next), r.bytes+next.bytes()
+	r.ids = append(r.ids, next)
+	r.bytes += next.bytes()
 	for r.bytes > maxPendingBytes {
 		old := r.ids[0]
 		r.ids[0] = recentID{}
-		r.ids, r.bytes = r.ids[1:], r.bytes-old.bytes()
+		r.ids = r.ids[1:]
+		r.bytes -= old.bytes()
 		c.whenIdle(old.group, func(g *group) {
 			if g != nil && g.pendingIDs[old.id] != nil {
 				c.dropPendingID(g, old.id)

@@ -34,7 +34,8 @@ func (c *Coordinator) configOf(g *group) modernConfig {
 		assignmentInterval: get(groupconfig.Interval, settings.AssignmentInterval)}
 	if kind != consumerProtocol {
 		cfg.maxSize = config.MaxMembers(kind)
-		cfg.initialDelay, cfg.standbys = config.Duration(groupconfig.InitialDelay), config.Number(groupconfig.Standbys)
+		cfg.initialDelay = config.Duration(groupconfig.InitialDelay)
+		cfg.standbys = config.Number(groupconfig.Standbys)
 	}
 	return cfg
 }

@@ -62,7 +62,7 @@ func (g *group) hasMembers() bool { return g.state != empty || g.modern.size() >
 func newModernGroup(generation int32) *modernGroup {
 	epoch := max(generation, 1)
 	return &modernGroup{
-		GroupMetadata:   consumers.GroupMetadata{GroupEpoch: epoch, AssignmentEpoch: epoch},
+		GroupEpoch: epoch, AssignmentEpoch: epoch,
 		members:         make(map[string]*modernMember),
 		staticMembers:   make(map[string]string),
 		owners:          make(map[resource]string),
@@ -96,7 +96,9 @@ func (c *Coordinator) loadModernGroup(g *group, stored Committed) error {
 
 func (c *Coordinator) applyUpdate(g *group, update *consumers.UpdateMembers) {
 	modern := g.modern
-	modern.GroupMetadata, modern.isCommitted, g.protocolType = update.Metadata, true, modern.kind.name()
+	modern.GroupMetadata = update.Metadata
+	modern.isCommitted = true
+	g.protocolType = modern.kind.name()
 	for _, id := range update.Removed {
 		if m := modern.members[id]; m != nil {
 			modern.remove(m)
@@ -113,7 +115,8 @@ func (c *Coordinator) applyUpdate(g *group, update *consumers.UpdateMembers) {
 }
 
 func (c *Coordinator) putModernMember(g *group, committed *consumers.ModernMember) {
-	modern, id := g.modern, committed.ID
+	modern := g.modern
+	id := committed.ID
 	m := modern.members[id]
 	isNew := m == nil
 	if isNew {
@@ -277,7 +280,8 @@ func (t *Topics) subscribedIDs(m *consumers.ModernMember) []uint64 {
 // makeClassic turns an empty modern group into a classic group, whose generation continues from the group epoch.
 func (g *group) makeClassic() {
 	if g.modern != nil {
-		g.generation, g.modern = max(g.generation, g.modern.GroupEpoch), nil
+		g.generation = max(g.generation, g.modern.GroupEpoch)
+		g.modern = nil
 	}
 }
 

@@ -46,7 +46,8 @@ type ModernHeartbeat struct {
 
 func (h *ModernHeartbeat) refuse(r *refusal) {
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
-	resp.ErrorCode, resp.ErrorMessage = r.code, kmsg.StringPtr(r.message)
+	resp.ErrorCode = r.code
+	resp.ErrorMessage = new(r.message)
 	h.Respond(resp)
 }
 
@@ -189,7 +190,8 @@ func (g *modernGroup) findMember(h *ModernHeartbeat, owned []fsm.TP) (*modernMem
 func (c *Coordinator) leaveModernGroup(g *group, m *modernMember, h *ModernHeartbeat) {
 	respond := func() {
 		resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
-		resp.MemberID, resp.MemberEpoch = &h.MemberID, h.MemberEpoch
+		resp.MemberID = &h.MemberID
+		resp.MemberEpoch = h.MemberEpoch
 		h.Respond(resp)
 	}
 	h.updateShutdown(g.modern, &g.modern.GroupMetadata) // both paths below commit this change
@@ -198,7 +200,9 @@ func (c *Coordinator) leaveModernGroup(g *group, m *modernMember, h *ModernHeart
 		return
 	}
 	next := m.ModernMember
-	next.LeftTemporarily, next.Revoking, next.AssignedEpochs = true, nil, next.AssignedEpochs[:len(next.Assigned)]
+	next.LeftTemporarily = true
+	next.Revoking = nil
+	next.AssignedEpochs = next.AssignedEpochs[:len(next.Assigned)]
 	c.commitUpdate(g, &consumers.UpdateMembers{Metadata: g.modern.GroupMetadata, Changed: []consumers.ModernMember{next}}, respond,
 		h.refuseNotCoordinator)
 }
@@ -206,7 +210,8 @@ func (c *Coordinator) leaveModernGroup(g *group, m *modernMember, h *ModernHeart
 // commitUpdate commits a change of a modern group's members, applies it in memory, and then calls onCommit. If the proposal fails or the
 // coordinator is closed, it calls onClose instead.
 func (c *Coordinator) commitUpdate(g *group, u *consumers.UpdateMembers, onCommit, onClose func()) {
-	u.Term, u.Group = c.term, g.name
+	u.Term = c.term
+	u.Group = g.name
 	g.modern.kind.fillUpdate(g.modern, u)
 	c.proposeWithResult(g, fsm.Binary(u), func(fsm.Result) {
 		c.applyUpdate(g, u)
@@ -217,7 +222,8 @@ func (c *Coordinator) commitUpdate(g *group, u *consumers.UpdateMembers, onCommi
 // checkGroupType refuses a heartbeat if the group has another type. A classic group may become a consumer-protocol group at any time,
 // a streams group only while it is empty, and never a share group.
 func (c *Coordinator) checkGroupType(g *group, h *ModernHeartbeat) *refusal {
-	wanted, matches := h.kind.name(), false
+	wanted := h.kind.name()
+	matches := false
 	switch {
 	case g != nil && g.modern != nil:
 		matches = g.typeName() == wanted

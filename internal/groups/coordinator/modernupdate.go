@@ -15,7 +15,8 @@ import (
 // heartbeatMember applies a heartbeat to its member, recomputes the target assignment if necessary, and reconciles the member. It
 // commits any change before it responds. m is nil for a new member.
 func (c *Coordinator) heartbeatMember(g *group, m *modernMember, h *ModernHeartbeat, owned []fsm.TP) {
-	modern, cfg := g.modern, c.configOf(g)
+	modern := g.modern
+	cfg := c.configOf(g)
 	u := &consumers.UpdateMembers{Metadata: modern.GroupMetadata}
 	var before consumers.ModernMember
 	if m != nil {
@@ -27,14 +28,15 @@ func (c *Coordinator) heartbeatMember(g *group, m *modernMember, h *ModernHeartb
 		if m != nil {
 			u.Removed = []string{m.ID}
 		}
-		next.ID, next.Epoch, next.PreviousEpoch = h.MemberID, 0, 0
+		next.ID = h.MemberID
+		next.Epoch = 0
+		next.PreviousEpoch = 0
 	}
 	next.LeftTemporarily = false
 	h.applyTo(&next)
 	h.updateShutdown(modern, &u.Metadata)
 	// Compare the topic names only once: a heartbeat that omits them must stay cheap.
-	changed := m == nil || !sameNames(next.Topics, before.Topics) || next.Pattern != before.Pattern ||
-		!sameNames(next.MatchedTopics, before.MatchedTopics) || !streams.Interchangeable(next.Streams, before.Streams)
+	changed := m == nil || !sameSubscription(&next, &before)
 	if (changed || modernMemberBytes(withoutTopics(next)) > modernMemberBytes(withoutTopics(before))) && !c.membersFit(g, &before, &next) {
 		h.refuse(refusalf(kerr.GroupMaxSizeReached, "The group's members and subscriptions would exceed %d bytes "+
 			"(raft.max_entry_bytes), or the cluster's metadata has reached its size limit: see lockstep status.", c.settings().MaxEntryBytes))
@@ -56,7 +58,8 @@ func (c *Coordinator) heartbeatMember(g *group, m *modernMember, h *ModernHeartb
 	respond := func() {
 		if h.Matches != nil {
 			stored := modern.members[next.ID]
-			stored.matchedVersion, stored.matchedAt = h.Matches.version, time.Now()
+			stored.matchedVersion = h.Matches.version
+			stored.matchedAt = time.Now()
 		}
 		modern.kind.respond(c, g, h, cfg, &next, fullResponse || !slices.Equal(next.Assigned, before.Assigned))
 	}
@@ -73,6 +76,12 @@ func (c *Coordinator) heartbeatMember(g *group, m *modernMember, h *ModernHeartb
 	}
 }
 
+// sameSubscription reports whether a and b could be given the same assignment.
+func sameSubscription(a, b *consumers.ModernMember) bool {
+	return sameNames(a.Topics, b.Topics) && a.Pattern == b.Pattern &&
+		sameNames(a.MatchedTopics, b.MatchedTopics) && streams.Interchangeable(a.Streams, b.Streams)
+}
+
 // sameNames is slices.Equal, at no cost if a and b are the same slice.
 func sameNames(a, b []string) bool {
 	return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0] || slices.Equal(a, b))
@@ -80,7 +89,8 @@ func sameNames(a, b []string) bool {
 
 // withoutTopics returns a copy of m without its subscribed and matched topic names.
 func withoutTopics(m consumers.ModernMember) *consumers.ModernMember {
-	m.Topics, m.MatchedTopics = nil, nil
+	m.Topics = nil
+	m.MatchedTopics = nil
 	return &m
 }
 
@@ -97,11 +107,13 @@ func (c *Coordinator) updateTargets(g *group, next *consumers.ModernMember, u *c
 	if !changed && modern.topicsVersion == c.topics.Version && !assignmentDue() {
 		return nil // the usual heartbeat, whose cost must not grow with the number of members
 	}
-	topics, all := c.topics, modern.membersAfter(next, u.Removed)
+	topics := c.topics
+	all := modern.membersAfter(next, u.Removed)
 	count := modern.kind.partitionCount(topics, all)
 	if changed || modern.topicsVersion != topics.Version {
 		if hash := modern.kind.inputHash(topics, all); changed || hash != modern.TopicsHash {
-			u.Metadata.GroupEpoch, u.Metadata.TopicsHash = modern.GroupEpoch+1, hash
+			u.Metadata.GroupEpoch = modern.GroupEpoch + 1
+			u.Metadata.TopicsHash = hash
 		}
 		if u.Metadata.GroupEpoch > u.Metadata.AssignmentEpoch { // also true if the previous coordinator left a stale target assignment
 			if r := c.checkAssignmentLimit(g.name, modern.extraReservation(count, changed), modern.reservedCount > 0); r != nil {
@@ -116,7 +128,8 @@ func (c *Coordinator) updateTargets(g *group, next *consumers.ModernMember, u *c
 	}
 	modern.kind.assign(topics, all)
 	// The interval starts after the assignment, so that a slow assignor cannot hold the coordinator's lock all the time.
-	u.Metadata.AssignmentEpoch, modern.lastAssignedAt = u.Metadata.GroupEpoch, time.Now()
+	u.Metadata.AssignmentEpoch = u.Metadata.GroupEpoch
+	modern.lastAssignedAt = time.Now()
 	for _, m := range all {
 		if m.ID != next.ID && !slices.Equal(m.Target, modern.members[m.ID].Target) {
 			u.Changed = append(u.Changed, *m)
@@ -163,7 +176,9 @@ func (h *ModernHeartbeat) applyTo(m *consumers.ModernMember) {
 	} else if h.Matches != nil {
 		m.MatchedTopics = h.Matches.Topics
 	}
-	m.ClientID, m.ClientHost, m.Classic = h.Client.ID, h.Client.Host, h.classic
+	m.ClientID = h.Client.ID
+	m.ClientHost = h.Client.Host
+	m.Classic = h.classic
 	if h.streams != nil {
 		h.applyStreamsFields(m)
 	}
@@ -176,7 +191,9 @@ func (h *ModernHeartbeat) applyStreamsFields(m *consumers.ModernMember) {
 	m.Streams = h.streams.ApplyTo(before)
 
 	if h.MemberEpoch == joinEpoch && before != nil && before.Process != m.Streams.Process {
-		m.Assigned, m.Revoking, m.AssignedEpochs = nil, nil, nil
+		m.Assigned = nil
+		m.Revoking = nil
+		m.AssignedEpochs = nil
 	}
 }
 

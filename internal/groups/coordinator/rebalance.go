@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -69,8 +70,8 @@ func (c *Coordinator) joinTimeout(g *group) {
 // completeJoinPhase removes the dynamic members that have not rejoined, and commits the next generation.
 func (c *Coordinator) completeJoinPhase(g *group) {
 	g.joinTimer.stop()
-	for i := len(g.memberList) - 1; i >= 0; i-- {
-		if m := g.memberList[i]; m.awaitingJoin == nil && m.Instance == "" {
+	for _, m := range slices.Backward(g.memberList) {
+		if m.awaitingJoin == nil && m.Instance == "" {
 			c.logRemoval(g, m.ID, "it did not rejoin within the rebalance timeout")
 			g.remove(m)
 		}
@@ -90,7 +91,8 @@ func (c *Coordinator) completeJoinPhase(g *group) {
 	}
 	next := consumers.BeginGeneration{Term: c.term, Group: g.name, Number: g.generation + 1, Roster: roster}
 	c.propose(g, fsm.Binary(&next), func() {
-		g.generation, g.protocol = next.Number, roster.Protocol
+		g.generation = next.Number
+		g.protocol = roster.Protocol
 		c.sendJoinResponses(g)
 	})
 }
@@ -119,7 +121,8 @@ func (c *Coordinator) sendJoinResponses(g *group) {
 	for _, m := range g.memberList {
 		m.completeJoin(g.joinResponse(m))
 		m.sessionTimer.set(ms(m.SessionMs))
-		m.isNew, m.pendingSync = false, true
+		m.isNew = false
+		m.pendingSync = true
 	}
 	g.syncTimer.set(g.rebalanceTimeout())
 }
@@ -130,8 +133,8 @@ func (c *Coordinator) syncTimeout(g *group) {
 		return
 	}
 	dropped := false
-	for i := len(g.memberList) - 1; i >= 0; i-- {
-		if m := g.memberList[i]; m.pendingSync {
+	for _, m := range slices.Backward(g.memberList) {
+		if m.pendingSync {
 			c.logRemoval(g, m.ID, "it did not send SyncGroup within the rebalance timeout")
 			g.remove(m)
 			dropped = true

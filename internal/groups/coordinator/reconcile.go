@@ -32,7 +32,8 @@ func (g *modernGroup) updateAssignment(m *consumers.ModernMember, targetEpoch in
 	if !released(m.Revoking) {
 		if changed {
 			lost := filter(m.Assigned, func(tp fsm.TP) bool { return !subscribed(tp) })
-			m.Assigned, m.Revoking = without(m.Assigned, lost), union(m.Revoking, lost)
+			m.Assigned = without(m.Assigned, lost)
+			m.Revoking = union(m.Revoking, lost)
 		}
 		return
 	}
@@ -42,14 +43,17 @@ func (g *modernGroup) updateAssignment(m *consumers.ModernMember, targetEpoch in
 	wanted := filter(m.Target, subscribed)
 	kept := filter(m.Assigned, func(tp fsm.TP) bool { return contains(wanted, tp) })
 	if lost := without(m.Assigned, kept); !released(lost) {
-		m.Assigned, m.Revoking = kept, lost
+		m.Assigned = kept
+		m.Revoking = lost
 		return
 	}
 	free := filter(without(wanted, kept), func(tp fsm.TP) bool { return g.isFree(m, tp) })
-	m.Assigned, m.Revoking = union(kept, free), nil
+	m.Assigned = union(kept, free)
+	m.Revoking = nil
 	m.AwaitsPartitions = len(m.Assigned) < len(wanted)
 	if m.Epoch != targetEpoch {
-		m.PreviousEpoch, m.Epoch = m.Epoch, targetEpoch
+		m.PreviousEpoch = m.Epoch
+		m.Epoch = targetEpoch
 	}
 }
 

@@ -114,7 +114,9 @@ func (c *Coordinator) checkSharePartitionLimit(name string, topics []uint64) (r 
 // AlterShareOffsets sets or deletes start offsets of a share group without members.
 func (c *Coordinator) AlterShareOffsets(req consumers.AlterShareOffsets, done func(code int16, message string)) {
 	req.Term = c.term
-	name, cmd, topics := string(req.Group), fsm.Control(fsm.KindAlterShareOffsets, req), make(map[uint64]bool)
+	name := string(req.Group)
+	cmd := fsm.Control(fsm.KindAlterShareOffsets, req)
+	topics := make(map[uint64]bool)
 	for _, at := range req.Starts {
 		topics[at.TP.Topic] = true
 	}

@@ -50,7 +50,8 @@ func (c *Coordinator) StreamsHeartbeat(req *kmsg.StreamsGroupHeartbeatRequest, c
 		h.refuse(&refusal{rejection.Code, rejection.Message})
 		return
 	}
-	h.streams, h.kind = parsed, &streamsType{topology: parsed.MemberTopology}
+	h.streams = parsed
+	h.kind = &streamsType{topology: parsed.MemberTopology}
 	c.ModernHeartbeat(h)
 }
 
@@ -62,11 +63,15 @@ func (c *Coordinator) DescribeStreams(name string) (d kmsg.StreamsGroupDescribeR
 	if g == nil || g.modern == nil {
 		return d, false
 	}
-	modern, topics := g.modern, c.latestTopics()
+	modern := g.modern
+	topics := c.latestTopics()
 	s, ok := modern.kind.(*streamsType)
 	if ok {
 		d = s.planFor(topics).Describe(modern.sortedMembers())
-		d.Group, d.State, d.Epoch, d.AssignmentEpoch = name, modern.state(topics), modern.GroupEpoch, modern.AssignmentEpoch
+		d.Group = name
+		d.State = modern.state(topics)
+		d.Epoch = modern.GroupEpoch
+		d.AssignmentEpoch = modern.AssignmentEpoch
 	}
 	return d, ok
 }
@@ -74,7 +79,8 @@ func (c *Coordinator) DescribeStreams(name string) (d kmsg.StreamsGroupDescribeR
 func (s *streamsType) planFor(t *Topics) *streams.Plan {
 	if s.plan == nil || s.planVersion != t.Version {
 		s.plan = s.topology.Plan(func(topic string) int32 { return t.ByName[topic].Partitions })
-		s.planVersion, s.endpoints = t.Version, nil
+		s.planVersion = t.Version
+		s.endpoints = nil
 	}
 	return s.plan
 }
@@ -83,7 +89,9 @@ func (*streamsType) name() string { return streamsProtocol }
 
 // fillUpdate includes the topology if the group is empty, because the catalog may have dropped a group without members and offsets.
 func (s *streamsType) fillUpdate(modern *modernGroup, u *consumers.UpdateMembers) {
-	if u.Type, s.endpoints = consumers.StreamsGroupUpdate, nil; modern.size() == 0 {
+	u.Type = consumers.StreamsGroupUpdate
+	s.endpoints = nil
+	if modern.size() == 0 {
 		u.Topology = s.topology.Encoded
 	}
 }
@@ -103,9 +111,11 @@ func (s *streamsType) admit(c *Coordinator, g *group, h *ModernHeartbeat, _ *con
 	if rejection := s.planFor(c.topics).ValidateHeartbeat(h.streams); rejection != nil {
 		return &refusal{rejection.Code, rejection.Message}
 	}
-	modern, cfg := g.modern, c.configOf(g)
+	modern := g.modern
+	cfg := c.configOf(g)
 	if s.standbys != cfg.standbys {
-		s.standbys, modern.topicsVersion = cfg.standbys, 0 // makes updateTargets compute the hash again
+		s.standbys = cfg.standbys
+		modern.topicsVersion = 0 // makes updateTargets compute the hash again
 	}
 	if modern.size() == 0 {
 		modern.initialDelayEnd = time.Now().Add(cfg.initialDelay)
@@ -119,7 +129,8 @@ func (*streamsType) needsFullResponse(h *ModernHeartbeat, m *consumers.ModernMem
 }
 
 func (s *streamsType) respond(c *Coordinator, g *group, h *ModernHeartbeat, cfg modernConfig, m *consumers.ModernMember, full bool) {
-	modern, plan := g.modern, s.planFor(c.topics)
+	modern := g.modern
+	plan := s.planFor(c.topics)
 	if s.endpoints == nil {
 		s.endpoints = plan.Endpoints(modern.sortedMembers())
 	}

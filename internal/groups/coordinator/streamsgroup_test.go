@@ -206,7 +206,7 @@ func TestStreamsGroupWaitsForItsTopics(t *testing.T) {
 		changed.source = "log"
 		changed.expectStatus("INVALID_REQUEST")
 
-		w.apply(fsm.Control(fsm.KindAlterGroupConfig, consumers.AlterConfig{GroupConfig: consumers.GroupConfig{Group: []byte("g")}, Deleted: []string{"streams.num.standby.replicas"}}))
+		w.apply(fsm.Control(fsm.KindAlterGroupConfig, consumers.AlterConfig{Group: []byte("g"), Deleted: []string{"streams.num.standby.replicas"}}))
 		w.settleStreams(a, b)
 		if len(a.runs.StandbyTasks)+len(b.runs.StandbyTasks) > 0 {
 			t.Error("the standby tasks outlast their config")

@@ -44,7 +44,8 @@ func (c *Coordinator) Sync(req *kmsg.SyncGroupRequest, respond func(*kmsg.SyncGr
 			refuse(kerr.RebalanceInProgress.Code)
 		default:
 			m.failSync(kerr.RebalanceInProgress.Code) // fail any earlier SyncGroup, whose connection is gone
-			m.awaitingSync, m.pendingSync = respond, false
+			m.awaitingSync = respond
+			m.pendingSync = false
 			if g.state == stable {
 				c.syncStableGroup(g, m)
 			} else if g.leader == m.ID { // the other members wait for the group leader's assignments
@@ -105,6 +106,8 @@ func (c *Coordinator) commitAssignments(g *group, req *kmsg.SyncGroupRequest) {
 
 func (g *group) syncResponse(m *classicMember) *kmsg.SyncGroupResponse {
 	r := kmsg.NewPtrSyncGroupResponse()
-	r.ProtocolType, r.Protocol, r.MemberAssignment = kmsg.StringPtr(g.protocolType), kmsg.StringPtr(g.protocol), m.assignment
+	r.ProtocolType = new(g.protocolType)
+	r.Protocol = new(g.protocol)
+	r.MemberAssignment = m.assignment
 	return r
 }

@@ -14,7 +14,7 @@ import (
 
 // stager returns a function that stages offsets of the consumer group g in an open transaction.
 func (w *fixture) stager() func(what string, by Committer, epoch int16, want *kerr.Error, partitions ...int32) {
-	p := txnids.Requester{ID: "tx", ProducerEpoch: txnids.ProducerEpoch{Producer: 7}}
+	p := txnids.Requester{ID: "tx", Producer: 7}
 	w.catalog.Catalog.FeatureLevel = fsm.TransactionLevel
 	w.apply(fsm.Control(fsm.KindSwitchTransactions, txnids.SwitchTransactions{On: true}))
 	w.apply(fsm.Binary(&txnids.InitProducer{Requester: p, TimeoutMs: 1, Unused: 7, MaxIDs: 1}))
@@ -85,7 +85,7 @@ func TestCommitsKeepTheirLeaderEpochs(t *testing.T) {
 		at := func(n int32) []consumers.OffsetToCommit {
 			return []consumers.OffsetToCommit{{TP: fsm.TP{Topic: 1, Partition: n}, LeaderEpoch: 5}}
 		}
-		producer := txnids.Requester{ID: "tx", ProducerEpoch: txnids.ProducerEpoch{Producer: 7}}
+		producer := txnids.Requester{ID: "tx", Producer: 7}
 		w.coordinator().Commit(by, consumers.OffsetCommit{Group: "g", RetentionMs: -1, Offsets: at(0)}, answer)
 		<-done
 		w.coordinator().StageTxnOffsets(by, txnids.StageOffsets{Requester: producer, Group: "g", Offsets: at(1)}, answer)

@@ -59,7 +59,8 @@ func (c *Coordinator) upgradeToConsumerGroup(g *group, h *ModernHeartbeat) *refu
 // both its committed assignment and the partitions that it reported in JoinGroup, because a cooperative member keeps its partitions until
 // after SyncGroup. If several members report the same partition, only a report from the newest generation counts.
 func (g *group) toModernMembers(topics *Topics, epoch int32) (all []consumers.ModernMember, ok bool) {
-	taken, newestGeneration := make(map[fsm.TP]bool), make(map[fsm.TP]int32)
+	taken := make(map[fsm.TP]bool)
+	newestGeneration := make(map[fsm.TP]int32)
 	var generations []int32
 	take := func(tp fsm.TP) bool {
 		free := !taken[tp]
@@ -96,7 +97,8 @@ func subscriptionOf(offered []consumers.OfferedProtocol) (*kmsg.ConsumerMemberMe
 	s, err := kafkawire.ReadSubscription(offered[0].Metadata)
 	for _, p := range offered[1:] {
 		if other, err := kafkawire.ReadSubscription(p.Metadata); err == nil {
-			s.OwnedPartitions, s.Generation = append(s.OwnedPartitions, other.OwnedPartitions...), max(s.Generation, other.Generation)
+			s.OwnedPartitions = append(s.OwnedPartitions, other.OwnedPartitions...)
+			s.Generation = max(s.Generation, other.Generation)
 		}
 	}
 	return s, err
@@ -125,7 +127,7 @@ func (c *Coordinator) maybeDowngrade(g *group) {
 	if g.isProposing || modern.classicCount < modern.size() || modern.state(c.topics) != "Stable" {
 		return
 	}
-	resume := &consumers.ResumeGeneration{BeginGeneration: consumers.BeginGeneration{Term: c.term, Group: g.name, Number: modern.GroupEpoch}}
+	resume := &consumers.ResumeGeneration{Term: c.term, Group: g.name, Number: modern.GroupEpoch}
 	for _, id := range slices.Sorted(maps.Keys(modern.members)) {
 		m := modern.members[id]
 		if m.joinSyncTimer.isSet() { // the member has yet to sync, and may name a protocol other than the generation's

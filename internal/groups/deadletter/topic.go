@@ -148,7 +148,8 @@ func (t *Topic) removeCopy(l *Letter) {
 		l.Value = []byte{}
 		return
 	}
-	l.Key, l.Value = nil, nil
+	l.Key = nil
+	l.Value = nil
 }
 
 func (t *Topic) produce(ctx context.Context, partition int32, batch []byte) error {

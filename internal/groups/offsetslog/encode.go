@@ -9,7 +9,10 @@ import (
 )
 
 // The newest versions that both Burrow and kminion read.
-const keyVersion, valueVersion = 1, 3
+const (
+	keyVersion   = 1
+	valueVersion = 3
+)
 
 // groupKeyVersion marks the key of a whole group. Burrow forgets a group only by its tombstone.
 const groupKeyVersion = 2
@@ -21,7 +24,8 @@ const recordOverhead = 24
 func encode(records []*record, maxBytes int) (batches []byte) {
 	for len(records) > 0 {
 		var run []kafkawire.Record
-		base, size := records[0].offset, len(batches)+kafkawire.BatchHeaderLen
+		base := records[0].offset
+		size := len(batches) + kafkawire.BatchHeaderLen
 		for ; len(records) > 0 && records[0].offset == base+int64(len(run)); records = records[1:] {
 			payload := records[0].payload()
 			size += len(payload) + recordOverhead

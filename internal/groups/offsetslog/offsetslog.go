@@ -80,7 +80,10 @@ func (l *Log) refresh() {
 	}
 	var groups []string
 	last := l.index
-	l.catalog.Read(func(s *fsm.Group) { l.index, groups = s.Index, slices.Collect(maps.Keys(s.Catalog.Consumers.Groups)) })
+	l.catalog.Read(func(s *fsm.Group) {
+		l.index = s.Index
+		groups = slices.Collect(maps.Keys(s.Catalog.Consumers.Groups))
+	})
 	if l.index != last {
 		var news []*record
 		for _, name := range groups { // one at a time, because commits wait for the state's lock
@@ -106,7 +109,8 @@ func (l *Log) compare(news []*record, s *fsm.Group, name string) []*record {
 		r := l.byKey[k]
 		if r == nil || r.deleted || r.value != o {
 			r = &record{key: k, value: o, timestampMs: l.wallMs(s, o.CommitMs)}
-			l.byKey[k], news = r, append(news, r)
+			l.byKey[k] = r
+			news = append(news, r)
 		}
 		r.seen = l.index
 	}
@@ -203,7 +207,9 @@ func (l *Log) Read(ctx context.Context, from int64, maxBytes int, wait time.Dura
 		l.refresh()
 		rest := l.records[sort.Search(len(l.records), func(i int) bool { return l.records[i].offset >= from }):]
 		outside := from < 0 || from > l.next
-		if batches, end = encode(rest, maxBytes), l.next; len(rest) == 0 {
+		batches = encode(rest, maxBytes)
+		end = l.next
+		if len(rest) == 0 {
 			end = from
 		}
 		l.mu.Unlock()

@@ -11,7 +11,8 @@ import (
 // dispatch divides the available records among the waiting ShareFetch requests.
 func (q *served) dispatch() {
 	for len(q.waiting) > 0 && q.current() {
-		f, waiting := q.waiting[0], int64(len(q.waiting))
+		f := q.waiting[0]
+		waiting := int64(len(q.waiting))
 		if !q.acquire(f, max((q.undone.availableBelow(q.of.visible)+waiting-1)/waiting, 1)) {
 			return
 		}
@@ -46,7 +47,8 @@ func (q *served) acquire(f *fetch, most int64) bool {
 	if a.taken == 0 {
 		return false
 	}
-	got, until := a.delivery.Acquired, time.Now().Add(q.rules.lock)
+	got := a.delivery.Acquired
+	until := time.Now().Add(q.rules.lock)
 	q.undone.edit(len(got), func(i int) offsets { return got[i].Offsets }, func(i int, part *stretch) {
 		part.state = state{count: got[i].Count, together: a.taken, acquiredBy: f.session, until: until}
 	})
@@ -54,7 +56,8 @@ func (q *served) acquire(f *fetch, most int64) bool {
 	q.m.metrics.delivered.Add(float64(a.taken))
 	a.delivery.Partition = proxy.TopicPartition(q.TP)
 	f.records -= a.taken
-	f.deliveries, f.from = append(f.deliveries, a.delivery), append(f.from, q)
+	f.deliveries = append(f.deliveries, a.delivery)
+	f.from = append(f.from, q)
 	return true
 }
 
@@ -85,7 +88,8 @@ func (a *acquisition) takeFrom(s *stretch) bool {
 		few = 1
 	}
 	if a.take(s, min(a.most, few)) > 0 {
-		a.most, a.f.records = 0, 0
+		a.most = 0
+		a.f.records = 0
 		if s.count == limit-1 {
 			a.q.missed = missed{}
 		}
@@ -108,7 +112,8 @@ func (a *acquisition) take(s *stretch, most int64) (n int64) {
 		case n >= most:
 			return n
 		default:
-			if o.End = at + a.fitting(b, min(size(o), most-n)); o.End == at {
+			o.End = at + a.fitting(b, min(size(o), most-n))
+			if o.End == at {
 				a.most = 0
 				return n
 			}
@@ -123,9 +128,11 @@ func (a *acquisition) take(s *stretch, most int64) (n int64) {
 // fitting returns how many of n records of a batch fit into the response, and counts their bytes. The first record
 // always fits. A compressed batch may have to go whole.
 func (a *acquisition) fitting(b *stored, n int64) int64 {
-	once, each := len(b.Batch), 0
+	once := len(b.Batch)
+	each := 0
 	if b.Codec() == 0 {
-		once, each = kafkawire.BatchHeaderLen, (len(b.Batch)-kafkawire.BatchHeaderLen)/int(b.Count())+1
+		once = kafkawire.BatchHeaderLen
+		each = (len(b.Batch)-kafkawire.BatchHeaderLen)/int(b.Count()) + 1
 	}
 	if b == a.last {
 		once = 0
@@ -158,5 +165,7 @@ func (a *acquisition) add(b *stored, o offsets, count int16) {
 		selected.Batch = b.Batch
 	}
 	selected.Wanted = append(selected.Wanted, o)
-	a.last, a.taken, a.most = b, a.taken+size(o), a.most-size(o)
+	a.last = b
+	a.taken += size(o)
+	a.most -= size(o)
 }

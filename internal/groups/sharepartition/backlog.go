@@ -42,7 +42,8 @@ func (m *Manager) backlogs() (all []announce.Backlog) {
 }
 
 func (q *served) hasBacklog() bool {
-	readable, room := q.of.committedLog(q.rules.committed).readable, q.room() > 0
+	readable := q.of.committedLog(q.rules.committed).readable
+	room := q.room() > 0
 	return slices.ContainsFunc(q.undone, func(s stretch) bool { return s.available() && s.First < readable && (s.count > 0 || room) })
 }
 
@@ -81,7 +82,8 @@ func (s *session) elsewhere() (all []fsm.TP) {
 // backlogWait returns how long a request should wait here, and false if its member has no backlog elsewhere. The wait doubles
 // while those share-partitions do not advance: the member may be unable to fetch from them, and must not spin.
 func (s *session) backlogWait() (time.Duration, bool) {
-	partitions, progress := s.elsewhere(), int64(0)
+	partitions := s.elsewhere()
+	progress := int64(0)
 	for _, tp := range partitions {
 		if g := s.m.view.GroupOf(tp.Topic, tp.Partition); g != nil {
 			g.Read(func(state *fsm.Group) {
@@ -94,7 +96,8 @@ func (s *session) backlogWait() (time.Duration, bool) {
 	}
 	s.rounds++
 	if progress != s.progress || len(partitions) == 0 {
-		s.progress, s.rounds = progress, 0
+		s.progress = progress
+		s.rounds = 0
 	}
 	if s.rounds < freeRounds {
 		return 0, len(partitions) > 0

@@ -73,7 +73,8 @@ func (c *copier) copyFrom(b kafkawire.Batch) {
 
 		if c.wantsMore() && c.rest[0].Offset == offset {
 			l := &c.rest[0]
-			l.Key, l.Value = r.Key, r.Value
+			l.Key = r.Key
+			l.Value = r.Value
 			l.Copied = true
 
 			c.rest = c.rest[1:]

@@ -217,7 +217,7 @@ func (w *letterWriter) commit(letters []deadletter.Letter) (int, error) {
 		return 0, nil
 	}
 
-	update := &sharestate.Update{Head: sharestate.Head{Key: w.key, Term: w.term}}
+	update := &sharestate.Update{Key: w.key, Term: w.term}
 	w.read(func(_ *fsm.Partition, q *sharestate.SharePartition) { update.StateEpoch = q.StateEpoch })
 	for _, l := range letters {
 		update.DeadLetters = addRun(update.DeadLetters, offsets{First: l.Offset, End: l.Offset + 1}, sharestate.Done)

@@ -62,7 +62,8 @@ func (q *served) releaseIf(match func(*stretch) bool) (n int64) {
 func (q *served) expireAt(at time.Time) {
 	switch {
 	case q.expiry == nil:
-		q.expires, q.expiry = at, time.AfterFunc(time.Until(at), q.expire)
+		q.expires = at
+		q.expiry = time.AfterFunc(time.Until(at), q.expire)
 	case q.expires.IsZero() || at.Before(q.expires):
 		q.expires = at
 		q.expiry.Reset(time.Until(at))

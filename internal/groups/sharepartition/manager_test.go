@@ -218,7 +218,7 @@ func TestWhereAQueueBegins(t *testing.T) {
 func TestLaggingCatalogDropsNoQueue(t *testing.T) {
 	inWorld(t, func(w *world) {
 		g, key := w.Members[2].Node.Group(1), sharestate.Key{Group: "new", TP: fsm.TP(w.topic.At(1))}
-		if _, err := g.ProposeAndWait(w.Ctx(), fsm.Binary(&sharestate.Open{Head: sharestate.Head{Key: key, StateEpoch: sharestate.StateEpoch{Index: 1 << 20}, Term: g.Leading.Get().Term}})); err != nil {
+		if _, err := g.ProposeAndWait(w.Ctx(), fsm.Binary(&sharestate.Open{Key: key, StateEpoch: sharestate.StateEpoch{Index: 1 << 20}, Term: g.Leading.Get().Term})); err != nil {
 			t.Fatal(err)
 		}
 		w.pass(5 * time.Second)

@@ -40,7 +40,8 @@ func newMetrics() (m metrics) {
 	}
 	dropped := counters("lockstep_share_dropped_records_total",
 		"Records that no member accepted or rejected, and that are not delivered again. The reason is `delivery_limit` or `deleted`.", "reason")
-	m.atLimit, m.deleted = dropped.WithLabelValues("delivery_limit"), dropped.WithLabelValues("deleted")
+	m.atLimit = dropped.WithLabelValues("delivery_limit")
+	m.deleted = dropped.WithLabelValues("deleted")
 	m.stateWrite = prometheus.NewHistogram(prometheus.HistogramOpts{Name: "lockstep_share_settle_seconds",
 		Help: "Histogram of the time from an acknowledgement or a release to its commit.", Buckets: prometheus.ExponentialBuckets(0.0005, 2, 14)})
 	m.all = append(m.all, m.stateWrite)

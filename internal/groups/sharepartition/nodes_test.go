@@ -52,7 +52,7 @@ func TestMemberOfOneNodeNeedsNoTurn(t *testing.T) {
 		w.set(groupconfig.DeliveryLimit, "2")
 		_, c := w.Coordinator()
 		id, epochs := "", make(map[string]int32)
-		for _, name := range strings.Fields("a b c d a b c d a b c d") {
+		for name := range strings.FieldsSeq("a b c d a b c d a b c d") {
 			done := make(chan *kmsg.ShareGroupHeartbeatResponse, 1)
 			c.ShareHeartbeat(&kmsg.ShareGroupHeartbeatRequest{GroupID: "g", MemberID: name, MemberEpoch: epochs[name], SubscribedTopicNames: []string{"jobs"}},
 				coordinator.Client{}, func(r *kmsg.ShareGroupHeartbeatResponse) { done <- r })

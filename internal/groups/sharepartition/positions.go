@@ -60,7 +60,8 @@ func positionsIn(g *raftnode.Group, entries map[sharestate.Key]catalogEntry) map
 			p := proxy.SharePosition{Topic: o.topic, Partition: k.TP.Partition, Start: o.start.Offset, Lag: -1}
 			q := s.SharePartitions.Get(k)
 			if q != nil && !q.StateEpoch.Before(o.start.StateEpoch) {
-				p.Start, p.Done = q.Start, q.DoneBelow(log.End)
+				p.Start = q.Start
+				p.Done = q.DoneBelow(log.End)
 			}
 			if p.Start != consumers.Undecided {
 				p.Start = max(p.Start, log.Start)
@@ -145,7 +146,9 @@ func (m *Manager) SharePositions(ctx context.Context, name string) (all []proxy.
 	}
 	published, _ := m.view.Published()
 	positions, errs := peercall.AskAll(slices.Collect(maps.Keys(groups)), func(group int32) ([]position, error) {
-		switch leader, q := published.Leaders[group], (positionsRequest{uint32(group), []byte(name)}); {
+		leader := published.Leaders[group]
+		q := (positionsRequest{uint32(group), []byte(name)})
+		switch {
 		case leader <= 0:
 			return nil, errors.New("it has no leader")
 		case leader == m.cfg.Self:

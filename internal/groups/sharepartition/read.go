@@ -49,7 +49,8 @@ type logEnd struct {
 }
 
 func (p *partition) awaitVisible(ctx context.Context, end int64) error {
-	arrivals, k := &p.m.arrivals, logEnd{p.tp, end}
+	arrivals := &p.m.arrivals
+	k := logEnd{p.tp, end}
 	found, waits := arrivals.LoadOrStore(k, &arrival{done: make(chan struct{})})
 	a := found.(*arrival)
 	if !waits {
@@ -131,7 +132,7 @@ const (
 
 // chunkOf parses raw up to the first batch that is corrupt, out of range or after a gap that ends above gapsEnd.
 func chunkOf(raw []byte, asked offsets, statuses *broker.TxnStatuses, gapsEnd int64) (*chunk, error) {
-	c := &chunk{offsets: offsets{First: asked.First, End: asked.First}, decided: statuses.Decided, bytes: chunkBytes + cap(raw)}
+	c := &chunk{First: asked.First, End: asked.First, decided: statuses.Decided, bytes: chunkBytes + cap(raw)}
 	for b := range kafkawire.WholeBatches(raw) {
 		if !b.ChecksumOK() || b.Count() < 0 {
 			break
@@ -143,7 +144,8 @@ func chunkOf(raw []byte, asked offsets, statuses *broker.TxnStatuses, gapsEnd in
 		if !b.IsControl() && !b.IsFiller() {
 			batch := &stored{b, statuses.Of(b) == broker.Aborted}
 			for _, records := range b.Occupied() {
-				c.pieces, c.bytes = append(c.pieces, piece{records, batch}), c.bytes+pieceBytes
+				c.pieces = append(c.pieces, piece{records, batch})
+				c.bytes += pieceBytes
 			}
 		}
 		c.End = o.End

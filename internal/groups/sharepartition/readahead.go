@@ -62,8 +62,9 @@ type stored struct {
 }
 
 const (
-	leastRead, mostRead = 16 << 10, 1 << 20
-	chunksPerShare      = 8
+	leastRead      = 16 << 10
+	mostRead       = 1 << 20
+	chunksPerShare = 8
 	// retryPause follows a read that failed.
 	retryPause = 100 * time.Millisecond
 )
@@ -155,12 +156,17 @@ func (p *partition) request(w wanted) {
 // lack records trigger the next read.
 func (p *partition) noteRead(c *chunk, visible int64, err error) {
 	m := p.m
-	if p.stuck.last = time.Now(); p.stuck.err == nil {
+	p.stuck.last = time.Now()
+	if p.stuck.err == nil {
 		p.stuck.since = p.stuck.last
 	}
-	if p.stuck.err = err; c != nil && p.ctx.Err() == nil {
-		c.of, c.place = p, m.chunks.PushBack(c)
-		p.chunks, p.visible, m.chunkBytes = append(p.chunks, c), visible, m.chunkBytes+c.bytes
+	p.stuck.err = err
+	if c != nil && p.ctx.Err() == nil {
+		c.of = p
+		c.place = m.chunks.PushBack(c)
+		p.chunks = append(p.chunks, c)
+		p.visible = visible
+		m.chunkBytes += c.bytes
 	}
 	for _, q := range p.shares {
 		q.dispatch()

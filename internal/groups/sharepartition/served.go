@@ -72,7 +72,7 @@ func (m *Manager) serve(k sharestate.Key, start consumers.Start, r rules) *serve
 	if g == nil || termOf(g) == 0 || m.ctx.Err() != nil || m.cfg.Broker == nil {
 		return nil
 	}
-	q := &served{Head: sharestate.Head{Key: k, StateEpoch: start.StateEpoch, Term: termOf(g)}, m: m, of: m.partition(k.TP, g), rules: r, loaded: make(chan struct{})}
+	q := &served{Key: k, StateEpoch: start.StateEpoch, Term: termOf(g), m: m, of: m.partition(k.TP, g), rules: r, loaded: make(chan struct{})}
 	q.of.shares[k.Group] = q
 	open := &sharestate.Open{Head: q.Head, Start: start.Offset}
 	m.wg.Go(func() { q.load(open, r.reset) })
@@ -96,7 +96,9 @@ func (q *served) load(open *sharestate.Open, reset string) {
 	defer q.m.mu.Unlock()
 	q.of.group.Read(func(s *fsm.Group) {
 		if stored := s.SharePartitions.Get(q.Key); stored != nil && err == nil && r.Verdict == fsm.Done && !q.ended {
-			q.StateEpoch, q.start, q.undone = stored.StateEpoch, stored.Start, undoneOf(stored)
+			q.StateEpoch = stored.StateEpoch
+			q.start = stored.Start
+			q.undone = undoneOf(stored)
 			q.m.lossesOf(q.Key, stored)
 		}
 	})
@@ -116,7 +118,9 @@ func (q *served) firstOffset(ctx context.Context, stateEpoch sharestate.StateEpo
 	}
 	var log timesearch.Log
 	q.of.group.Read(func(s *fsm.Group) {
-		if p, stored := s.Partitions[q.TP], s.SharePartitions.Get(q.Key); p != nil && (stored == nil || stored.StateEpoch.Before(stateEpoch)) {
+		p := s.Partitions[q.TP]
+		stored := s.SharePartitions.Get(q.Key)
+		if p != nil && (stored == nil || stored.StateEpoch.Before(stateEpoch)) {
 			log = timesearch.LogOf(p.Name, p, false)
 		}
 	})
@@ -188,7 +192,8 @@ func (q *served) room() int64 { return q.rules.maxLocks - q.undone.inFlight() - 
 
 // end unloads the share-partition: it drops the locks and fails the waiting requests. It is idempotent.
 func (q *served) end() {
-	q.ended, q.undone = true, nil
+	q.ended = true
+	q.undone = nil
 	if q.expiry != nil {
 		q.expiry.Stop()
 	}

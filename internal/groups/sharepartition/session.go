@@ -71,7 +71,8 @@ func (s *session) Close() {
 }
 
 func (s *session) Acknowledge(partition proxy.TopicPartition, acks []proxy.Acknowledgement) <-chan int16 {
-	response, r := make(chan int16, 1), rulesOf(s.m.requests.GroupConfig(s.group))
+	response := make(chan int16, 1)
+	r := rulesOf(s.m.requests.GroupConfig(s.group))
 	s.m.mu.Lock()
 	defer s.m.mu.Unlock()
 	switch q := s.shares[fsm.TP(partition)]; {
@@ -171,11 +172,13 @@ func (s *session) enter(ctx context.Context, f *fetch, partitions []proxy.TopicP
 	defer m.mu.Unlock()
 	entered := make(map[fsm.TP]bool, len(partitions))
 	for _, partition := range partitions {
-		tp, code := fsm.TP(partition), notLeader
+		tp := fsm.TP(partition)
+		code := notLeader
 		if s.shares != nil && (current || s.has(tp)) {
 			code = s.join(sharestate.Key{Group: s.group, TP: tp}, r)
 		}
-		if entered[tp] = code == 0; code != 0 {
+		entered[tp] = code == 0
+		if code != 0 {
 			f.fail(tp, code)
 			continue
 		}

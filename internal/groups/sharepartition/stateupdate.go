@@ -41,7 +41,11 @@ func (q *served) writeState(s stateUpdate, respond func(code int16)) {
 		respond(0)
 		return
 	}
-	q.undone.editRuns(s.runs, func(_ int, part *stretch) { part.acquiredBy, part.until, part.writing = nil, time.Time{}, true })
+	q.undone.editRuns(s.runs, func(_ int, part *stretch) {
+		part.acquiredBy = nil
+		part.until = time.Time{}
+		part.writing = true
+	})
 
 	update := &sharestate.Update{Head: q.Head, Runs: s.runs}
 	if len(s.deadLetters) > 0 && q.m.hasDeadLetterTopic(q.Group) {

@@ -35,7 +35,7 @@ func size(o offsets) int64 { return o.End - o.First }
 type undone []stretch
 
 func undoneOf(q *sharestate.SharePartition) undone {
-	u := undone{{offsets: offsets{First: q.Start, End: math.MaxInt64}}}
+	u := undone{{First: q.Start, End: math.MaxInt64}}
 	u.commit(q.Runs)
 	return u
 }
@@ -51,7 +51,8 @@ func (u undone) allAcquiredBy(s *session, o offsets) bool {
 		if st.First > o.First || st.acquiredBy != s {
 			return false
 		}
-		if o.First = st.End; o.First >= o.End {
+		o.First = st.End
+		if o.First >= o.End {
 			return true
 		}
 	}
@@ -81,7 +82,8 @@ func (u undone) availableBelow(end int64) (n int64) {
 // edit calls change with each part of a stretch that lies in one of n ranges, which are in order and do not
 // overlap. A part that gets the count sharestate.Done is removed. It takes one pass, however many ranges there are.
 func (u *undone) edit(n int, rangeAt func(int) offsets, change func(i int, part *stretch)) {
-	next, i := make(undone, 0, len(*u)+2), 0
+	next := make(undone, 0, len(*u)+2)
+	i := 0
 	for _, rest := range *u {
 		for size(rest.offsets) > 0 {
 			for i < n && rangeAt(i).End <= rest.First {
@@ -117,7 +119,10 @@ func (u *undone) editRuns(runs []sharestate.Run, change func(i int, part *stretc
 
 // commit applies delivery counts that the Raft group has committed.
 func (u *undone) commit(runs []sharestate.Run) {
-	u.editRuns(runs, func(i int, part *stretch) { part.count, part.writing = runs[i].Count, false })
+	u.editRuns(runs, func(i int, part *stretch) {
+		part.count = runs[i].Count
+		part.writing = false
+	})
 }
 
 // dropBelow forgets the available offsets below the start offset. A member may still acknowledge what it has acquired.

@@ -99,13 +99,15 @@ func (m *Manager) dropOutdated(g *raftnode.Group, reached sharestate.StateEpoch)
 
 // logLosses logs records dropped or deleted unacknowledged. Followers count too, so a new leader reports no old ones.
 func (m *Manager) logLosses(g *raftnode.Group, entries map[sharestate.Key]catalogEntry) {
-	news, leads := make(map[sharestate.Key]losses), termOf(g) != 0
+	news := make(map[sharestate.Key]losses)
+	leads := termOf(g) != 0
 	m.mu.Lock()
 	g.Read(func(s *fsm.Group) {
 		for k, q := range s.SharePartitions.All() {
 			if l := m.lossesOf(k, q); l.dropped > 0 || q.Deleted > l.deleted {
 				news[k] = losses{deleted: q.Deleted - l.deleted, dropped: l.dropped}
-				l.deleted, l.dropped = q.Deleted, 0
+				l.deleted = q.Deleted
+				l.dropped = 0
 			}
 		}
 	})

@@ -207,7 +207,7 @@ func (m *member) gets(most int64, want string) {
 }
 
 func ack(kind proxy.AckType, first, last int64) proxy.Acknowledgement {
-	return proxy.Acknowledgement{Offsets: kafkawire.Offsets{First: first, End: last + 1}, Type: kind}
+	return proxy.Acknowledgement{First: first, End: last + 1, Type: kind}
 }
 
 func (m *member) acks(want int16, acks ...proxy.Acknowledgement) {

@@ -107,7 +107,8 @@ func BrokerSettings() []string {
 		all = append(all, maxMembersSetting(kind))
 	}
 	for name := range numbers {
-		switch all = append(all, DefaultSetting(name)); name {
+		all = append(all, DefaultSetting(name))
+		switch name {
 		case InitialDelay:
 		case Standbys:
 			all = append(all, boundSetting(name, "max"))
@@ -193,7 +194,8 @@ func (c Config) readNumber(name, value string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("%s must be a whole number, not %.100q", name, value)
 	}
-	low, high := boundSetting(name, "min"), boundSetting(name, "max")
+	low := boundSetting(name, "min")
+	high := boundSetting(name, "max")
 	if least := number(c.Brokers[low], numbers[name].least); int(n) < least {
 		return "", fmt.Errorf("%s must be greater than or equal to %s, which is %d", name, low, least)
 	}

@@ -11,7 +11,10 @@ var byDuration = regexp.MustCompile(`^by_duration:(?i:([-+]?)P(?:([-+]?\d+)D)?(?
 
 // Lookback returns the milliseconds of a share.auto.offset.reset with by_duration, and false for any other.
 func Lookback(value string) (ms int64, ok bool) {
-	const maxLength, longest = 128, 1 << 60
+	const (
+		maxLength = 128
+		longest   = 1 << 60
+	)
 	if len(value) > maxLength {
 		return 0, false
 	}

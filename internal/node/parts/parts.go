@@ -74,7 +74,8 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 	ofBroker := cfg.Requests.GroupSettings
 	cfg.Requests.GroupSettings = func() coordinator.Settings {
 		s := ofBroker()
-		s.GroupLimitReached, s.CatalogFull = p.StateSize.ConsumerGroupsFull(), p.StateSize.CatalogFull()
+		s.GroupLimitReached = p.StateSize.ConsumerGroupsFull()
+		s.CatalogFull = p.StateSize.CatalogFull()
 		return s
 	}
 	cfg.Monitor.RetentionSettings = announce.RetentionSettings{TransactionalIDs: int32(cfg.Transactions.MaxIDs),
@@ -100,7 +101,8 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 	}
 	p.Requests = requests.New(cfg.Requests, n, a, view, topics)
 	p.Transactions = transactions.New(cfg.Transactions, n, a, view, p.Requests)
-	cfg.SharePartitions.Self, cfg.SharePartitions.Logger = cfg.Requests.Self, cfg.Requests.Logger
+	cfg.SharePartitions.Self = cfg.Requests.Self
+	cfg.SharePartitions.Logger = cfg.Requests.Logger
 	p.SharePartitions = sharepartition.New(cfg.SharePartitions, n, view, p.Requests)
 	cfg.Controller.AbsentVoters = p.Divergence.AbsentCatalogVoters
 	cfg.Controller.UnadoptedOnlyAt = func(ctx context.Context, node int32) []string { return p.Adopter.OnlyAt(ctx, node) }

@@ -88,7 +88,9 @@ func replace(path string, text []byte, secret bool) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
-	mode, uid, gid := fs.FileMode(0o644), -1, -1
+	mode := fs.FileMode(0o644)
+	uid := -1
+	gid := -1
 	if secret {
 		mode = 0o600
 	}

@@ -19,9 +19,11 @@ func (b *Broker) startCommand() (entrypoint, command []string) {
 		return b.Entrypoint, b.Command
 	}
 	img := b.family()
-	entrypoint, command = img.entrypoint, img.command
+	entrypoint = img.entrypoint
+	command = img.command
 	if b.docker != nil && len(b.docker.Entrypoint)+len(b.docker.Command) > 0 {
-		entrypoint, command = b.docker.Entrypoint, b.docker.Command
+		entrypoint = b.docker.Entrypoint
+		command = b.docker.Command
 	}
 	if b.Command != nil {
 		command = b.Command
@@ -70,7 +72,8 @@ func findInvocation(words []string, program *regexp.Regexp, env map[string]strin
 		c := &invocation{words: words, scriptIndex: -1, prefixLen: i + 1, args: words[i+1:]}
 		found := all[len(all)-1]
 		if slices.ContainsFunc(words[:i], shellFlag.MatchString) {
-			c.scriptIndex, c.argsStart = i, len(strings.TrimRight(word[:found[1]], " \t\r\n"))
+			c.scriptIndex = i
+			c.argsStart = len(strings.TrimRight(word[:found[1]], " \t\r\n"))
 			c.args, c.argsEnd = shellWords(word[c.argsStart:], env)
 			c.argsEnd += c.argsStart
 		} else { // the entrypoint may split this word at spaces
@@ -126,7 +129,8 @@ func (c *invocation) withAppendedArgs(more []string) []string {
 	if c.scriptIndex < 0 {
 		return slices.Concat(c.words[:c.prefixLen], c.args, more)
 	}
-	words, script := slices.Clone(c.words), c.words[c.scriptIndex]
+	words := slices.Clone(c.words)
+	script := c.words[c.scriptIndex]
 	words[c.scriptIndex] = script[:c.argsEnd] + " " + shell.Quote(more...) + script[c.argsEnd:]
 	return words
 }
@@ -134,8 +138,10 @@ func (c *invocation) withAppendedArgs(more []string) []string {
 // withReplacedArgs returns the command line with the broker's arguments replaced.
 func (c *invocation) withReplacedArgs(args []string) []string {
 	bare := *c
-	if bare.args = nil; c.scriptIndex >= 0 {
-		bare.words, bare.argsEnd = slices.Clone(c.words), c.argsStart
+	bare.args = nil
+	if c.scriptIndex >= 0 {
+		bare.words = slices.Clone(c.words)
+		bare.argsEnd = c.argsStart
 		bare.words[c.scriptIndex] = c.words[c.scriptIndex][:c.argsStart] + c.words[c.scriptIndex][c.argsEnd:]
 	}
 	return bare.withAppendedArgs(args)
@@ -186,7 +192,8 @@ func (c *invocation) fields() []string {
 
 // flagSettings translates the flags of a broker other than Kafka (such as Redpanda) to Kafka settings.
 func (b *Broker) flagSettings() (kafkaconf.Properties, error) {
-	f, invocation := b.family().flags, b.invocation()
+	f := b.family().flags
+	invocation := b.invocation()
 	if invocation == nil {
 		return nil, fmt.Errorf("the command of the container %q does not have the word %s, so the broker's address cannot be changed: "+
 			"start the broker with this subcommand and its flags", b.Service, f.subcommand)
@@ -208,12 +215,14 @@ func (b *Broker) flagSettings() (kafkaconf.Properties, error) {
 		for i, item := range list {
 			name, addr, ok := strings.Cut(item, "://")
 			if !ok {
-				name, addr = "PLAINTEXT", item
+				name = "PLAINTEXT"
+				addr = item
 			}
 			if !strings.Contains(addr, ":") {
 				addr += ":9092"
 			}
-			list[i], protocols = name+"://"+addr, append(protocols, name+":PLAINTEXT")
+			list[i] = name + "://" + addr
+			protocols = append(protocols, name+":PLAINTEXT")
 		}
 		if list != nil {
 			settings[key] = strings.Join(list, ",")

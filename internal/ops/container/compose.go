@@ -35,7 +35,8 @@ func readCompose(ctx context.Context, s Source) (*Broker, error) {
 	var all []*Broker
 	for _, name := range slices.Sorted(maps.Keys(p.model.Services)) {
 		b := fromService(p.model, p.model.Services[name])
-		b.ComposeFiles, b.Project = p.files, p
+		b.ComposeFiles = p.files
+		b.Project = p
 		for _, c := range containers {
 			if c.docker.labels[labelProject] == p.Name && c.docker.labels[labelService] == name {
 				b.mergeDockerInfo(c)
@@ -60,7 +61,9 @@ func readCompose(ctx context.Context, s Source) (*Broker, error) {
 
 // mergeDockerInfo adds what only Docker knows about the container c: the image's variables and the anonymous volumes.
 func (b *Broker) mergeDockerInfo(c *Broker) {
-	b.docker, b.WorkingDir, b.OtherLogDriver = c.docker, c.WorkingDir, c.OtherLogDriver
+	b.docker = c.docker
+	b.WorkingDir = c.WorkingDir
+	b.OtherLogDriver = c.OtherLogDriver
 	b.Names = distinct(append(b.Names, c.Service)...)
 	for name, value := range c.Env {
 		if _, set := b.Env[name]; !set {
@@ -69,7 +72,8 @@ func (b *Broker) mergeDockerInfo(c *Broker) {
 	}
 	for _, m := range c.Mounts {
 		i := slices.IndexFunc(b.Mounts, func(own Mount) bool { return path.Clean(own.Target) == path.Clean(m.Target) })
-		if m.anonymous = true; m.Type == volume && i < 0 {
+		m.anonymous = true
+		if m.Type == volume && i < 0 {
 			b.Mounts = append(b.Mounts, m)
 		} else if m.Type == volume && b.Mounts[i].Type == volume && b.Mounts[i].Source == "" {
 			b.Mounts[i] = m
@@ -123,7 +127,8 @@ func baseImage(build *types.BuildConfig) string {
 		return ""
 	}
 	text := []byte(build.DockerfileInline)
-	if file := build.Dockerfile; len(text) == 0 {
+	file := build.Dockerfile
+	if len(text) == 0 {
 		if !filepath.IsAbs(file) {
 			file = filepath.Join(build.Context, file)
 		}

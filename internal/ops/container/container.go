@@ -145,7 +145,8 @@ func chooseBroker(all []*Broker, service string) (*Broker, error) {
 	var found []*Broker
 	for _, b := range all {
 		if b.Service == service || service == "" && b.looksLikeBroker() && !slices.ContainsFunc(all, b.isJobOf) {
-			found, names = append(found, b), append(names, fmt.Sprintf("%q", b.Service))
+			found = append(found, b)
+			names = append(names, fmt.Sprintf("%q", b.Service))
 		}
 	}
 	if i := slices.IndexFunc(all, func(b *Broker) bool { return b.Service == "kafka" }); found == nil && service == "" && i >= 0 {

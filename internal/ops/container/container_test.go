@@ -200,8 +200,8 @@ func migrationOf(t *testing.T, b *Broker) Migration {
 	}
 	newSettings := kafkaconf.Properties{"listeners": "PLAINTEXT://lockstep-broker:19092", "advertised.listeners": "PLAINTEXT://lockstep-broker:19092"}
 	return Migration{Storage: records, Settings: settings, NewSettings: newSettings, ClusterID: "c2hvcA", BinaryPath: "/relay", CopyDir: "/copies", StartScript: "/starter",
-		Node: Node{Image: "lockstep:1", Config: "/etc/lockstep/lockstep.yaml", Listeners: []Listener{{Port: 9092, HostPort: 29092}}, AdditionalPorts: []int{7400},
-			Broker: &EmptyBroker{Image: DefaultImage, Settings: newSettings, Address: kafkaconf.Endpoint{Host: BrokerHost, Port: 19092}}}}
+		Image: "lockstep:1", Config: "/etc/lockstep/lockstep.yaml", Listeners: []Listener{{Port: 9092, HostPort: 29092}}, AdditionalPorts: []int{7400},
+		Broker: &EmptyBroker{Image: DefaultImage, Settings: newSettings, Address: kafkaconf.Endpoint{Host: BrokerHost, Port: 19092}}}
 }
 
 // migrated returns the services of the broker and the node after the migration, as Compose reads them.

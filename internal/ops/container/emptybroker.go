@@ -59,15 +59,19 @@ func (b *Broker) OtherMachineCompose(n Node) ([]byte, error) {
 	p := b.newProject(n)
 	p.Name = NodeService
 	node := p.Services[NodeService]
-	networks, ports := map[string]Network{defaultNetwork: {}}, n.additionalPortMappings()
+	networks := map[string]Network{defaultNetwork: {}}
+	ports := n.additionalPortMappings()
 	if n.Broker != nil {
 		s, err := b.emptyBrokerService(n.Broker)
 		if err != nil {
 			return nil, err
 		}
-		p.Services[BrokerHost], p.Volumes[brokerVolume], node.DependsOn = s, resource{}, map[string]any{BrokerHost: condition("service_started")}
+		p.Services[BrokerHost] = s
+		p.Volumes[brokerVolume] = resource{}
+		node.DependsOn = map[string]any{BrokerHost: condition("service_started")}
 		p.Configs = s.logToStdout(cmp.Or(b.emptyBrokerFamily(n.Broker.Image), apache))
-		if s.NetworkMode = node.NetworkMode; !b.HostNetwork {
+		s.NetworkMode = node.NetworkMode
+		if !b.HostNetwork {
 			s.Networks = []string{privateNetwork}
 		}
 		if b.sharesLogDir(n.Broker) {
@@ -83,13 +87,15 @@ func (b *Broker) OtherMachineCompose(n Node) ([]byte, error) {
 		}
 	}
 	if !b.HostNetwork {
-		node.Networks, node.Ports = networks, ports
+		node.Networks = networks
+		node.Ports = ports
 	}
 	return encodeEscaped(fileHeader, p)
 }
 
 func (b *Broker) emptyBrokerService(e *EmptyBroker) (*service, error) {
-	img, id := cmp.Or(b.emptyBrokerFamily(e.Image), apache), make([]byte, 16)
+	img := cmp.Or(b.emptyBrokerFamily(e.Image), apache)
+	id := make([]byte, 16)
 	_, _ = rand.Read(id) // never fails
 	id[0] &= 0x7f        // Kafka's tools would parse an id that starts with a dash as a flag
 	s := &service{Image: b.imageName(e.Image), Restart: restartPolicy, StopGrace: "2m", Options: b.logOptions(),
@@ -102,7 +108,9 @@ func (b *Broker) emptyBrokerService(e *EmptyBroker) (*service, error) {
 		s.Environment["KAFKA_OPTS"] = new(jaasOption + e.JAASFile)
 	}
 	if e.Image == "" { // keep the first broker's Java agents and plug-ins
-		s.Entrypoint, s.Command, s.Volumes = b.Entrypoint, b.Command, append(s.Volumes, b.sharedMounts()...)
+		s.Entrypoint = b.Entrypoint
+		s.Command = b.Command
+		s.Volumes = append(s.Volumes, b.sharedMounts()...)
 		for name, value := range b.Env {
 			if img.settingFor(name) == "" && img.aliases[name] == "" && !strings.HasSuffix(name, "CLUSTER_ID") {
 				s.Environment[name] = &value
@@ -114,7 +122,8 @@ func (b *Broker) emptyBrokerService(e *EmptyBroker) (*service, error) {
 	}
 	s.mountFiles(e.Files)
 	settings := maps.Clone(e.Settings)
-	if settings[keyLogDirs] = img.writableDir; img.writableDir != defaultDataDir {
+	settings[keyLogDirs] = img.writableDir
+	if img.writableDir != defaultDataDir {
 		settings[keyLogDirs] = path.Join(img.writableDir, "data")
 	}
 	// Use lower case, because the images' start scripts require a keystore if a listener's name contains SSL. Kafka ignores the case.

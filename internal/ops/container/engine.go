@@ -37,7 +37,8 @@ func Docker(ctx context.Context, stdin io.Reader, args ...string) ([]byte, error
 	defer cancel()
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, "docker", args...)
-	cmd.Stdin, cmd.Stderr = stdin, &stderr
+	cmd.Stdin = stdin
+	cmd.Stderr = &stderr
 	pipe, err := cmd.StdoutPipe()
 	if err == nil {
 		err = cmd.Start()
@@ -200,7 +201,8 @@ func (e Engine) MakeImage(ctx context.Context, name string, binary []byte) error
 	w := tar.NewWriter(&layer)
 	var errs []error
 	add := func(h tar.Header, data []byte) {
-		h.Name, h.Size = h.Name[1:], int64(len(data))
+		h.Name = h.Name[1:]
+		h.Size = int64(len(data))
 		errs = append(errs, w.WriteHeader(&h))
 		_, err := w.Write(data)
 		errs = append(errs, err)

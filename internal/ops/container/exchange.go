@@ -19,7 +19,8 @@ func (b *Broker) ExchangeCompose(m Migration) ([]byte, error) {
 	if options := b.Env["KAFKA_JMX_OPTS"]; !strings.Contains(options, "/") {
 		for name, value := range map[string]string{"KAFKA_JMX_PORT": cmp.Or(b.Env["KAFKA_JMX_PORT"], b.Env["JMX_PORT"]), "KAFKA_JMX_OPTS": options} {
 			if value != "" {
-				s.Environment[name], s.Environment["KAFKA_JMX_HOSTNAME"] = &value, new(cmp.Or(b.Env["KAFKA_JMX_HOSTNAME"], b.Service))
+				s.Environment[name] = &value
+				s.Environment["KAFKA_JMX_HOSTNAME"] = new(cmp.Or(b.Env["KAFKA_JMX_HOSTNAME"], b.Service))
 			}
 		}
 	}
@@ -28,7 +29,8 @@ func (b *Broker) ExchangeCompose(m Migration) ([]byte, error) {
 	if m.Broker.Image == "" {
 		words = slices.Concat(b.startCommand())
 	}
-	s.Entrypoint, s.Command = words[:1], words[1:]
+	s.Entrypoint = words[:1]
+	s.Command = words[1:]
 	if !b.HostNetwork {
 		s.Command = words
 		s.addRelay(m)
@@ -57,7 +59,8 @@ func (b *Broker) ExchangeCompose(m Migration) ([]byte, error) {
 	}
 	document := map[string]any{"services": services, "volumes": map[string]resource{"lockstep-" + brokerVolume: {}}}
 	if configs := s.logToStdout(img); configs != nil {
-		document["configs"], changes["configs"] = configs, overrideTag(s.Options["configs"])
+		document["configs"] = configs
+		changes["configs"] = overrideTag(s.Options["configs"])
 	}
 	if !b.hasLogOptions && !b.OtherLogDriver {
 		changes["logging"] = overrideTag(s.Options["logging"])

@@ -108,20 +108,29 @@ func (b *Broker) configureStart(p *project, m Migration) (startScript []byte, _ 
 	if !b.HostNetwork {
 		s.Command = words
 	} else if !slices.Equal(words, slices.Concat(b.startCommand())) {
-		s.Entrypoint, s.Command = words[:1], words[1:]
+		s.Entrypoint = words[:1]
+		s.Command = words[1:]
 	}
 	return startScript, nil
 }
 
 // defineService writes the full service definition. A container started with docker run has no Compose file to override.
 func (b *Broker) defineService(p *project, s *service) {
-	p.Name, s.Options, s.HealthCheck = b.Project.Name, b.docker.options, b.docker.healthCheck
-	s.Image, s.Hostname, s.User, s.WorkingDir, s.Entrypoint, s.Command = b.Image, b.Hostname, b.User, b.WorkingDir, b.Entrypoint, b.Command
+	p.Name = b.Project.Name
+	s.Options = b.docker.options
+	s.HealthCheck = b.docker.healthCheck
+	s.Image = b.Image
+	s.Hostname = b.Hostname
+	s.User = b.User
+	s.WorkingDir = b.WorkingDir
+	s.Entrypoint = b.Entrypoint
+	s.Command = b.Command
 	s.ExtraHosts = slices.Clone(b.docker.extraHosts)
 	for name, value := range b.Env {
 		s.Environment[name] = &value
 	}
-	s.NetworkMode, s.Volumes = p.Services[NodeService].NetworkMode, slices.Clone(b.Mounts)
+	s.NetworkMode = p.Services[NodeService].NetworkMode
+	s.Volumes = slices.Clone(b.Mounts)
 	for _, m := range b.Mounts {
 		if m.Type == volume && m.Source != "" {
 			p.Volumes[m.Source] = resource{External: true}
@@ -149,7 +158,9 @@ func (m Migration) mountStorage(p *project, s *service) {
 // applySettings applies the new settings as flags, variables or --override, depending on the image. It returns the command line, and
 // the --override arguments.
 func (b *Broker) applySettings(s *service, m Migration) (words, args []string, err error) {
-	img, invocation, newSettings := b.family(), b.invocation(), maps.Clone(m.NewSettings)
+	img := b.family()
+	invocation := b.invocation()
+	newSettings := maps.Clone(m.NewSettings)
 	for name, value := range img.migratedEnv {
 		s.Environment[name] = &value
 	}
@@ -228,14 +239,16 @@ func (b *Broker) removeSettings(s *service, m Migration, newSettings kafkaconf.P
 
 // withFlags returns the command line that starts a broker other than Kafka at its new address.
 func (b *Broker) withFlags(invocation *invocation, m Migration) []string {
-	f, at := b.family().flags, m.Broker.Address
+	f := b.family().flags
+	at := m.Broker.Address
 	listeners, _, _ := m.NewSettings.Listeners() // init generated them, so they are valid
 	if len(listeners) > 0 {
 		at = listeners[0].Advertised
 	}
 	_, args := extractFlag(invocation.fields(), f.listenFlag)
 	_, args = extractFlag(args, f.advertiseFlag)
-	listen, host := at.String(), nodeHost
+	listen := at.String()
+	host := nodeHost
 	if f.hostOnly {
 		listen = at.Host
 	}

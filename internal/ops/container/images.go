@@ -151,9 +151,11 @@ func (b *Broker) knownFamily() *imageFamily {
 	if img := familyOf(b.Image); img != nil {
 		return img
 	}
-	entrypoint, command := b.Entrypoint, b.Command
+	entrypoint := b.Entrypoint
+	command := b.Command
 	if b.docker != nil {
-		entrypoint, command = b.docker.Entrypoint, b.docker.Command
+		entrypoint = b.docker.Entrypoint
+		command = b.docker.Command
 	}
 	startCommand := strings.Join(slices.Concat(entrypoint, command), " ")
 	for _, img := range imageFamilies {

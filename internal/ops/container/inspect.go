@@ -138,9 +138,12 @@ func (c *inspectOutput) broker() *Broker {
 
 // options returns the docker run options that are carried over to the Compose file, under Compose's names.
 func (c *inspectOutput) options() map[string]any {
-	all, host, limits := map[string]any{}, c.HostConfig, map[string]any{}
+	all := map[string]any{}
+	host := c.HostConfig
+	limits := map[string]any{}
 	for _, u := range host.Ulimits {
-		limits[u.Name], all["ulimits"] = map[string]int64{"soft": u.Soft, "hard": u.Hard}, limits
+		all["ulimits"] = limits
+		limits[u.Name] = map[string]int64{"soft": u.Soft, "hard": u.Hard}
 	}
 	if len(host.DNS) > 0 {
 		all["dns"] = host.DNS
@@ -171,7 +174,8 @@ func (c *inspectOutput) addNetworks(b *Broker) {
 		}
 		attachment := Network{Aliases: n.Aliases}
 		if n.IPAMConfig != nil {
-			attachment.IPv4, attachment.IPv6 = n.IPAMConfig.IPv4Address, n.IPAMConfig.IPv6Address
+			attachment.IPv4 = n.IPAMConfig.IPv4Address
+			attachment.IPv6 = n.IPAMConfig.IPv6Address
 		}
 		switch name {
 		case "host", "none":

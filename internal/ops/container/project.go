@@ -55,7 +55,8 @@ func findProject(ctx context.Context, file, excluded string, containers []*Broke
 			return p, nil
 		}
 	}
-	p, base := &Project{Dir: filepath.Dir(file), files: []string{file}}, filepath.Dir(file)
+	p := &Project{Dir: filepath.Dir(file), files: []string{file}}
+	base := filepath.Dir(file)
 	var envFiles []string
 	switch {
 	case len(names) > 1:
@@ -64,7 +65,9 @@ func findProject(ctx context.Context, file, excluded string, containers []*Broke
 	case len(names) == 1:
 		// A container that was started later may have more files.
 		c := slices.MaxFunc(containers, func(a, b *Broker) int { return cmp.Compare(len(a.ComposeFiles), len(b.ComposeFiles)) })
-		p.Name, p.files, base = names[0], c.ComposeFiles, cmp.Or(c.docker.labels[labelDir], base)
+		p.Name = names[0]
+		p.files = c.ComposeFiles
+		base = cmp.Or(c.docker.labels[labelDir], base)
 		envFiles = distinct(strings.Split(c.docker.labels[labelEnvFiles], ",")...)
 	}
 	if base != filepath.Dir(p.files[0]) {

@@ -45,7 +45,8 @@ func (b *Broker) RollbackCompose(m Migration) ([]byte, error) {
 		s.Hostname = oldHostname
 	}
 	words := makeFormatRepeatable(slices.Concat(b.startCommand()), m.ClusterID)
-	s.Entrypoint, s.Command = words[:1], words[1:]
+	s.Entrypoint = words[:1]
+	s.Command = words[1:]
 
 	m.Storage.copiedDirs = nil // move.sh copies these directories back into the container
 	m.mountStorage(p, s)

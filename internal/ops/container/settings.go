@@ -65,7 +65,8 @@ func (b *Broker) variablesFor(key string) (names []string) {
 
 // Settings returns the settings that the broker is started with, as far as they are known.
 func (b *Broker) Settings() (settings kafkaconf.Properties, err error) {
-	img, invocation := b.family(), b.invocation()
+	img := b.family()
+	invocation := b.invocation()
 	if img.flags != nil {
 		return b.flagSettings()
 	}
@@ -166,7 +167,8 @@ func (b *Broker) userSettings() (kafkaconf.Properties, error) {
 	img := b.family()
 	settings, err := b.readSettings(img.baseFile)
 	if errors.Is(err, fs.ErrNotExist) {
-		settings, err = kafkaconf.Properties{}, nil
+		settings = kafkaconf.Properties{}
+		err = nil
 	}
 	if err != nil {
 		return nil, err

@@ -52,7 +52,8 @@ func (b *Broker) Storage(settings kafkaconf.Properties) (s Storage, notes []stri
 			return s, nil, fmt.Errorf("the broker's log directory %q is relative, and its working directory is not known: "+
 				"use an absolute path, or run init with access to Docker", dir)
 		}
-		if dir = path.Clean(b.absPath(dir)); i < len(dirs) {
+		dir = path.Clean(b.absPath(dir))
+		if i < len(dirs) {
 			s.dirs = append(s.dirs, dir)
 		}
 		if strings.Contains(dir, oldHostname) {

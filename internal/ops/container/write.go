@@ -203,6 +203,7 @@ func (n Node) additionalPortMappings() (all []Port) {
 // mountFiles mounts files of the node's configuration directory into a broker, and adds the group that may read the secrets.
 func (s *service) mountFiles(files []string) {
 	for _, file := range files {
-		s.Volumes, s.GroupAdd = append(s.Volumes, Mount{Type: bind, Source: file, Target: file, ReadOnly: true}), []string{strconv.Itoa(NodeGroup)}
+		s.Volumes = append(s.Volumes, Mount{Type: bind, Source: file, Target: file, ReadOnly: true})
+		s.GroupAdd = []string{strconv.Itoa(NodeGroup)}
 	}
 }

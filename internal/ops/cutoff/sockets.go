@@ -122,7 +122,8 @@ type connections struct {
 
 func (b *Broker) connections() (c connections, err error) {
 	all, err := b.sockets()
-	listens, ends := make(map[uint16]bool), make(map[netip.AddrPort]bool)
+	listens := make(map[uint16]bool)
+	ends := make(map[netip.AddrPort]bool)
 	for _, s := range all {
 		listens[s.local.Port()] = listens[s.local.Port()] || s.listens
 		ends[s.local] = true

@@ -48,13 +48,17 @@ func Status(w io.Writer, st *status.Cluster) error {
 	fmt.Fprintln(w)
 	t = NewTable(w, "GROUP\tLEADER\tTERM\tNODE\tROLE\tCOMMIT\tAPPLIED\tBROKER\tLAG\tBEHIND")
 	for _, g := range st.Groups {
-		group, leader, term := strconv.Itoa(int(g.Group)), Dash(leaderID(g.Leader)), strconv.FormatUint(g.Term, 10)
+		group := strconv.Itoa(int(g.Group))
+		leader := Dash(leaderID(g.Leader))
+		term := strconv.FormatUint(g.Term, 10)
 		if len(g.Members) == 0 {
 			fmt.Fprintf(t, "%s\t%s\t%s\t-\t-\t-\t-\t-\t-\t-\n", group, leader, term)
 		}
 		for _, m := range g.Members {
 			fmt.Fprintf(t, "%s\t%s\t%s\t%d\t%s\t%d\t%d\t%s\t%d\t%s\n", group, leader, term, m.Node, m.Role, m.Commit, m.Applied, brokerIndex(&m), m.Lag, behind(&m))
-			group, leader, term = "", "", "" // only in the first row of a group
+			group = ""
+			leader = ""
+			term = "" // only in the first row of a group
 		}
 	}
 	if err := t.Flush(); err != nil {

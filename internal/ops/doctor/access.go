@@ -152,7 +152,8 @@ func usersCheck(brokers map[int32]UserLister, nodeUser string) Check {
 		if len(brokers) < 2 {
 			return ok("a running node compares the users; before the first start, name the other brokers with --brokers")
 		}
-		ids, holdings := slices.Sorted(maps.Keys(brokers)), make(map[int32]*aclsync.Holdings)
+		ids := slices.Sorted(maps.Keys(brokers))
+		holdings := make(map[int32]*aclsync.Holdings)
 		for _, id := range ids {
 			users, err := brokers[id].Users(ctx)
 			if err != nil {

@@ -124,15 +124,18 @@ func (r RunningBroker) ExamineBeforeMigration(ctx context.Context, cfg configs.C
 	}
 	var migration []Check
 	m := newMigration(cfg, local)
-	m.WillCutOff, m.CheckCutOff, m.InContainer = r.WillCutOff, r.CheckCutOff, r.InContainer
+	m.WillCutOff = r.WillCutOff
+	m.CheckCutOff = r.CheckCutOff
+	m.InContainer = r.InContainer
 	err = m.scanAndSave(ctx, bc, local, file, w)
 	if ctx.Err() != nil {
 		return nil, errors.Join(errInterrupted, m.SaveErr)
 	}
 	if err != nil {
-		head.Severity, head.What = Error, fmt.Sprintf("the broker at %s does not list its topics: %v", bc.BootstrapServer, err)
-		head.Why, head.Next = "doctor cannot tell whether anything blocks the migration",
-			"if it needs TLS or a login, pass a super user's properties as --command-config; if it has another port, pass --broker"
+		head.Severity = Error
+		head.What = fmt.Sprintf("the broker at %s does not list its topics: %v", bc.BootstrapServer, err)
+		head.Why = "doctor cannot tell whether anything blocks the migration"
+		head.Next = "if it needs TLS or a login, pass a super user's properties as --command-config; if it has another port, pass --broker"
 	} else {
 		m.Profile = examineInAdvance(ctx, cfg, bc, local.Admin)
 		migration = append(migrationChecks(m), ignoredConfigsCheck(ignoredCheckName, local.Admin), deadLettersCheck(local.Admin))

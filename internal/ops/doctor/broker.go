@@ -130,7 +130,8 @@ func settingFindings(ctx context.Context, b Broker, maxBatch int64) (out []Findi
 		for _, s := range brokerRules(maxBatch) {
 			if v, reported := settings[s.name]; reported && s.isHarmful(v) {
 				f := s.Finding
-				f.What, f.setting = fmt.Sprintf("%s is %s", s.name, v), s.name
+				f.What = fmt.Sprintf("%s is %s", s.name, v)
+				f.setting = s.name
 				out = append(out, f)
 			}
 		}

@@ -42,7 +42,8 @@ func findLocalBroker(cfg configs.Config, configFile string) *localBroker {
 
 	b := &localBroker{node: cfg, service: setup.BrokerService{ConfigFile: configFile}}
 	pid, err := cutoff.Process(cfg.Listeners)
-	if b.hasClientsPort = err == nil; !b.hasClientsPort {
+	b.hasClientsPort = err == nil
+	if !b.hasClientsPort {
 		pid, _ = brokerProcess(cfg.Broker.BootstrapServer) // 0 if it is stopped
 	}
 	if pid != 0 {

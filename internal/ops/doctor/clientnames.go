@@ -79,7 +79,8 @@ func (c clientNameChecker) checkQuorumHosts(ctx context.Context) []Finding {
 		certainCfg.AdvertisedListeners = nil
 	}
 
-	quorumHosts, moving := kafkaconf.Properties(settings).QuorumHosts(), certainCfg.MovingHosts()
+	quorumHosts := kafkaconf.Properties(settings).QuorumHosts()
+	moving := certainCfg.MovingHosts()
 	for _, hosts := range quorumHosts {
 		for _, host := range hosts {
 			if slices.ContainsFunc(c.addressesOf(ctx, net.JoinHostPort(host, "0")), c.isFloating) {

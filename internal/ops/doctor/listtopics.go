@@ -58,7 +58,8 @@ func otherBrokers(args []string, self int32, local configs.Broker, cfg broker.Co
 		if !ok || err != nil || n < 1 || int32(n) == self {
 			return nil, fmt.Errorf("--brokers %q: name another node and its broker, as in 2=HOST:PORT", arg)
 		}
-		if cfg.BootstrapServer = addr; cfg.TLS != nil {
+		cfg.BootstrapServer = addr
+		if cfg.TLS != nil {
 			if cfg.TLS, err = node.BrokerTLS(local.SSL, addr); err != nil {
 				return nil, err
 			}

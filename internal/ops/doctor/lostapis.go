@@ -148,7 +148,8 @@ func (lost lostItems) addAPI(key kmsg.Key) {
 func (lost lostItems) addVersionsBeyond(served kafkawire.API, offered kmsg.ApiVersionsResponseApiKey) {
 	key := kmsg.Key(served.Key)
 	add := func(l *lossCategory, first, last int16) {
-		first, last = max(first, offered.MinVersion), min(last, offered.MaxVersion)
+		first = max(first, offered.MinVersion)
+		last = min(last, offered.MaxVersion)
 		switch {
 		case first == last:
 			lost[l] = append(lost[l], fmt.Sprintf("%s %d", apiName(key), first))

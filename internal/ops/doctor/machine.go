@@ -57,7 +57,8 @@ func freeSpaceFindings(dir string, need uint64) []Finding {
 			Next: "correct the path in data_dir or broker.log_dirs, or mount the disk"}}
 	}
 	unit := uint64(fs.Bsize)
-	free, all := fs.Bavail*unit, fs.Blocks*unit
+	free := fs.Bavail * unit
+	all := fs.Blocks * unit
 	what := fmt.Sprintf("%s: %d MiB of %d MiB are free", dir, free>>20, all>>20)
 	switch {
 	case free < need:
@@ -107,8 +108,12 @@ func measureFsync(ctx context.Context, dir string, storeTimeout time.Duration) [
 
 // syncFindings estimates produce latency and failover time from the sorted fsync durations. storeTimeout is 0 if it is not set.
 func syncFindings(dir string, durations []time.Duration, storeTimeout time.Duration) []Finding {
-	const exact, rough = 10 * time.Microsecond, 100 * time.Millisecond
-	median, worst := durations[len(durations)/2].Round(exact), durations[len(durations)-1].Round(exact)
+	const (
+		exact = 10 * time.Microsecond
+		rough = 100 * time.Millisecond
+	)
+	median := durations[len(durations)/2].Round(exact)
+	worst := durations[len(durations)-1].Round(exact)
 	what := fmt.Sprintf("%s: %d syncs of %d bytes took %s at the median, %s at worst; "+
 		"on such disks a produce takes %[4]s more than without Lockstep, besides the network, and a failover about %[6]s",
 		dir, len(durations), syncBytes, median, worst, (failoverBase + failoverSyncs*median).Round(rough))

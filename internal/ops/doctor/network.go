@@ -131,10 +131,12 @@ func runningNodeCheck(ask func(ctx context.Context) (*NodeReport, error), ports 
 		for _, f := range st.Shown() {
 			out = append(out, fromStatusFinding(f))
 		}
-		versions, seen := make(map[int32]string), make(map[string]bool)
+		versions := make(map[int32]string)
+		seen := make(map[string]bool)
 		for _, n := range st.Nodes {
 			if n.Alive {
-				versions[n.ID], seen[n.Version] = n.Version, true
+				versions[n.ID] = n.Version
+				seen[n.Version] = true
 			}
 		}
 		if len(seen) > 1 {
@@ -183,7 +185,8 @@ func unreachableFinding(what, addr string, nodes []status.Node) Finding {
 	case slices.ContainsFunc(nodes, isListener):
 		f.Why = "clients on that machine cannot use this listener, which may be intended; clients elsewhere were not checked"
 	default:
-		f.Severity, f.Why = Error, "that node cannot connect to this one"
+		f.Severity = Error
+		f.Why = "that node cannot connect to this one"
 	}
 	return f
 }

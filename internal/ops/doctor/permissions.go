@@ -42,7 +42,8 @@ func deniedFiles(cfg configs.Config, open func(path string) error) []Finding {
 	// For data_dir it is enough that the directory can be listed.
 	files := []string{cfg.DataDir + string(filepath.Separator) + ".", cfg.Admin.TokenFile}
 	pairs := []configs.TLS{cfg.Raft.TLS, cfg.Admin.TLS}
-	if b := cfg.Broker; !cfg.Node.Witness {
+	b := cfg.Broker
+	if !cfg.Node.Witness {
 		files = append(files, cfg.SCRAM.KeyFile, b.SASL.PasswordFile, b.ClientCertificates.CACertFile, b.ClientCertificates.CAKeyFile)
 		if cfg.Backup.To != "" {
 			files = append(files, cfg.Backup.KeyFile, cfg.Backup.S3.CredentialsFile)

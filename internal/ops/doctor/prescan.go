@@ -43,7 +43,8 @@ func (b unmanagedBroker) Batches(ctx context.Context, topic string, partition in
 
 // Prescan reads a broker's topics in advance, while it serves clients, and returns the result for admin.Client.StorePrescan.
 func Prescan(ctx context.Context, bc broker.Config, w io.Writer) ([]byte, error) {
-	local, m := newBrokerClients(bc), new(Migration)
+	local := newBrokerClients(bc)
+	m := new(Migration)
 	prescan := foreigntopics.NewPrescan(local)
 	err := m.scan(ctx, bc, local, prescan, w)
 	for _, t := range m.Topics {
@@ -140,7 +141,8 @@ func readTopics(ctx context.Context, b unmanagedBroker, prescan *foreigntopics.P
 	bounds, _ := foreigntopics.AllTopics(ctx, b) // only used to estimate the time left; inspect reports errors
 	prescan.Begin(ctx, bounds)
 
-	scanner, found := foreigntopics.New(0, b, b).Continuing(prescan), make([]ScannedTopic, len(infos))
+	scanner := foreigntopics.New(0, b, b).Continuing(prescan)
+	found := make([]ScannedTopic, len(infos))
 	var all errgroup.Group
 	all.SetLimit(parallelReads)
 	for i, info := range infos {
@@ -161,8 +163,13 @@ func inspect(ctx context.Context, s *foreigntopics.Scanner, info broker.TopicInf
 		return t
 	}
 
-	t.Config, t.Problem, t.HadTransactions, t.HasOpenTransaction = content.Config, content.Problem, content.Transactions, content.Open != ""
+	t.Config = content.Config
+	t.Problem = content.Problem
+	t.HadTransactions = content.Transactions
+	t.HasOpenTransaction = content.Open != ""
 	t.Cause = content.Cause
-	t.Bytes, t.Batches, t.Fillers = content.Bytes, content.Batches, content.Fillers
+	t.Bytes = content.Bytes
+	t.Batches = content.Batches
+	t.Fillers = content.Fillers
 	return t
 }

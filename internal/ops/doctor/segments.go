@@ -44,7 +44,8 @@ func segmentsCheck(cfg configs.Config, local brokerClients) Check {
 }
 
 func (f segmentState) findings() []Finding {
-	cost, saved := "a copy by Produce is slower, and takes minutes for every billion offsets that the topics ever had", time.Duration(0)
+	cost := "a copy by Produce is slower, and takes minutes for every billion offsets that the topics ever had"
+	saved := time.Duration(0)
 	if f.work != nil {
 		cost = "a copy onto this broker takes " + f.work.BothWays(f.copyRate)
 		saved = f.work.Time(false, f.copyRate) - f.work.Time(true, f.copyRate)

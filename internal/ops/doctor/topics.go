@@ -61,7 +61,8 @@ func topicChecks(b Broker, list func(ctx context.Context) (*Topics, error), maxB
 
 // unadoptedFindings returns one finding for each broker with topics that wait to be adopted.
 func (t *Topics) unadoptedFindings() (out []Finding) {
-	names, records := make(map[string][]string), make(map[string]int64)
+	names := make(map[string][]string)
+	records := make(map[string]int64)
 	for _, h := range t.UnmanagedTopics {
 		for who, n := range h.OffsetCounts {
 			if h.State != adopt.CopyAside && h.State != adopt.CopyDeleted && h.State != adopt.CopyUnfinished {
@@ -151,7 +152,8 @@ func topicSettingFindings(ctx context.Context, b Broker, t *Topics, maxBatch int
 	matching := func(among []string, name string, wrong func(string) bool) (topics []string, value string) {
 		for _, topic := range among {
 			if v, reported := settings[topic][name]; reported && wrong(v) {
-				topics, value = append(topics, topic), v
+				topics = append(topics, topic)
+				value = v
 			}
 		}
 		return topics, value

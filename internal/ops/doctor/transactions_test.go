@@ -39,7 +39,7 @@ func TestMoveIsRefusedWhileCommitsAreAtRisk(t *testing.T) {
 }
 
 func TestHangingTransactionStopsTheMigration(t *testing.T) {
-	hanging := broker.Hanging{Topic: "debit", Producer: broker.Producer{ID: 7, Partition: 2, OpenFrom: 40}}
+	hanging := broker.Hanging{Topic: "debit", ID: 7, Partition: 2, OpenFrom: 40}
 	m := &Migration{Broker: fakeMigratingBroker{hanging: []broker.Hanging{hanging}}, Topics: []ScannedTopic{{HadTransactions: true}}}
 
 	found := m.checkHangingTransactions(t.Context())

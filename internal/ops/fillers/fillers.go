@@ -58,7 +58,8 @@ func Remove(ctx context.Context, dir string, progress func(done, total int)) (Re
 		if err != nil {
 			return r, fmt.Errorf("segment %s: %w", path, err)
 		}
-		r.Fillers, r.Segments = r.Fillers+n, r.Segments+min(n, 1)
+		r.Fillers += n
+		r.Segments = r.Segments + min(n, 1)
 		if later.endsEmpty && !named {
 			r.EndEmpty = append(r.EndEmpty, filepath.Base(filepath.Dir(path)))
 		}

@@ -56,7 +56,8 @@ func find(ctx context.Context, f io.ReaderAt, size int64, endsLog bool) (c conte
 		}
 		b, _, err := kafkawire.ParseBatch(raw)
 		if err == nil && b.ChecksumOK() && b.IsOrWasFiller() {
-			c.fillers, last = append(c.fillers, filler{at: s.At, size: s.Size}), b
+			c.fillers = append(c.fillers, filler{at: s.At, size: s.Size})
+			last = b
 		}
 	}
 
@@ -100,7 +101,8 @@ func (l *laterSegments) removeFrom(ctx context.Context, path string, startsLog b
 		return 0, err
 	}
 
-	later, found := *l, c.fillers
+	later := *l
+	found := c.fillers
 	*l = laterSegments{next: path, nextEnd: c.end, haveBatches: later.haveBatches || c.batches > 0, endsEmpty: later.endsEmpty || c.endsEmpty}
 	switch {
 	case len(found) == 0:
@@ -173,7 +175,8 @@ func write(path string, old io.ReaderAt, like fs.FileInfo, found []filler) error
 	if err != nil {
 		return err
 	}
-	w, at := bufio.NewWriterSize(f, 1<<20), int64(0)
+	w := bufio.NewWriterSize(f, 1<<20)
+	at := int64(0)
 	for _, one := range append(found, filler{at: like.Size()}) {
 		if _, err = io.CopyN(w, io.NewSectionReader(old, at, one.at-at), one.at-at); err != nil {
 			break

@@ -27,7 +27,9 @@ func setLogin(ctx context.Context, cfg *sarama.Config, login sasl.Mechanism) err
 		if len(fields) != 3 {
 			return errors.New("PLAIN allows no NUL in a user or a password")
 		}
-		s.AuthIdentity, s.User, s.Password = fields[0], fields[1], fields[2]
+		s.AuthIdentity = fields[0]
+		s.User = fields[1]
+		s.Password = fields[2]
 
 	case sarama.SASLTypeSCRAMSHA256, sarama.SASLTypeSCRAMSHA512:
 		// sarama requires both, and only passes them to Begin.

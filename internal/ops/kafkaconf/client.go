@@ -77,7 +77,8 @@ func (p Properties) clientTLS(host string) (*tls.Config, error) {
 func (p Properties) login() (sasl.Mechanism, error) {
 	options := jaasOptions(p["sasl.jaas.config"])
 	// sasl.username and sasl.password are librdkafka's names.
-	user, password := cmp.Or(options["username"], p["sasl.username"]), cmp.Or(options["password"], p["sasl.password"])
+	user := cmp.Or(options["username"], p["sasl.username"])
+	password := cmp.Or(options["password"], p["sasl.password"])
 	isToken := strings.EqualFold(options["tokenauth"], "true")
 
 	var login sasl.Mechanism

@@ -92,7 +92,9 @@ func (p Properties) withoutHostAndPort() Properties {
 	if p[KeyListeners] == "" && p["host.name"]+p["port"] != "" {
 		out[KeyListeners] = plain("", "")
 	}
-	if host, port := p["advertised.host.name"], p["advertised.port"]; p[KeyAdvertised] == "" && host+port != "" {
+	host := p["advertised.host.name"]
+	port := p["advertised.port"]
+	if p[KeyAdvertised] == "" && host+port != "" {
 		out[KeyAdvertised] = plain(host, port)
 	}
 	return out
@@ -184,7 +186,9 @@ func (p Properties) SetListeners(list []Listener) {
 			controllers = append(controllers, l.Name)
 		}
 	}
-	p[KeyListeners], p[KeyAdvertised], p[KeyProtocols] = strings.Join(bound, ","), strings.Join(advertised, ","), strings.Join(mapped, ",")
+	p[KeyListeners] = strings.Join(bound, ",")
+	p[KeyAdvertised] = strings.Join(advertised, ",")
+	p[KeyProtocols] = strings.Join(mapped, ",")
 	delete(p, KeyControllers)
 	if controllers != nil {
 		p[KeyControllers] = strings.Join(controllers, ",")

@@ -72,7 +72,8 @@ func Parse(raw []byte) ([]Entry, error) {
 	var entries []Entry
 	var logical []byte
 	from := len(raw) - len(bytes.TrimPrefix(raw, []byte(byteOrderMark)))
-	for at, number := from, 1; at < len(raw); number++ {
+	at := from
+	for number := 1; at < len(raw); number++ {
 		line, next := lineAt(raw, at)
 		line = bytes.TrimLeft(line, blanks)
 		if len(logical) == 0 {
@@ -83,19 +84,23 @@ func Parse(raw []byte) ([]Entry, error) {
 			continue
 		}
 		continues := (len(line)-len(bytes.TrimRight(line, `\`)))%2 == 1
-		if logical = append(logical, line...); continues {
+		logical = append(logical, line...)
+		if continues {
 			logical = logical[:len(logical)-1]
 		}
 		if len(logical) == 0 || continues && at < len(raw) {
 			continue
 		}
 		key, value := splitEntry(logical)
-		e, keyOK, valueOK := Entry{From: from, To: at}, false, false
+		e := Entry{From: from, To: at}
+		keyOK := false
+		valueOK := false
 		e.Key, keyOK = unescape(key)
 		if e.Value, valueOK = unescape(value); !keyOK || !valueOK {
 			return nil, fmt.Errorf(`line %d: \u must be followed by four hexadecimal digits; write a backslash as \\`, number)
 		}
-		entries, logical = append(entries, e), nil
+		entries = append(entries, e)
+		logical = nil
 	}
 	return entries, nil
 }
@@ -134,7 +139,10 @@ func splitEntry(line []byte) (key, value []byte) {
 	return line[:end], value
 }
 
-const escapeLetters, escapedBytes = "tnrf", "\t\n\r\f"
+const (
+	escapeLetters = "tnrf"
+	escapedBytes  = "\t\n\r\f"
+)
 
 func unescape(raw []byte) (text string, ok bool) {
 	units := make([]uint16, 0, len(raw))
@@ -150,7 +158,8 @@ func unescape(raw []byte) (text string, ok bool) {
 				if err != nil || i+5 > len(raw) {
 					return "", false
 				}
-				unit, i = uint16(n), i+4
+				unit = uint16(n)
+				i += 4
 			}
 		}
 		units = append(units, unit)

@@ -58,7 +58,8 @@ var variable = regexp.MustCompile(`\$\{([^}:]*):(?:([^}:]*):)?([^}]*)\}`)
 // Resolve substitutes config provider variables. As in Kafka, a variable with an unknown provider stays plain text, and
 // substitution is not recursive. A setting that cannot be resolved keeps its text.
 func (p Properties) Resolve(s ProviderInputs) (Properties, References) {
-	out, refs := make(Properties, len(p)), References{}
+	out := make(Properties, len(p))
+	refs := References{}
 	providers := p.List(KeyProviders)
 	for key, text := range p {
 		ref := Reference{Text: text}
@@ -75,7 +76,8 @@ func (p Properties) Resolve(s ProviderInputs) (Properties, References) {
 			}
 			return value
 		})
-		if out[key] = trim(value); ref.Err != nil {
+		out[key] = trim(value)
+		if ref.Err != nil {
 			out[key] = text
 		}
 		if ref.Variables != nil {

@@ -15,7 +15,11 @@ type QuorumHosts map[string][]string
 
 // QuorumHosts reads them from the settings of a broker on this machine.
 func (p Properties) QuorumHosts() QuorumHosts {
-	const keyVoters, keyBootstrap, keyZooKeeper = "controller.quorum.voters", "controller.quorum.bootstrap.servers", "zookeeper.connect"
+	const (
+		keyVoters    = "controller.quorum.voters"
+		keyBootstrap = "controller.quorum.bootstrap.servers"
+		keyZooKeeper = "zookeeper.connect"
+	)
 	hosts := QuorumHosts{}
 
 	zooKeeper, _, _ := strings.Cut(p[keyZooKeeper], "/")

@@ -70,8 +70,10 @@ var passwordSetting = regexp.MustCompile(`password\s*[=:]`)
 
 // openStore detects the format from the content, not from the type setting: Java also reads PKCS12 when JKS is configured.
 func (p Properties) openStore(prefix, inline string, withKey bool) (s *store, name string, err error) {
-	raw, name := []byte(inline), prefix
-	if location := p[prefix+".location"]; inline == "" {
+	raw := []byte(inline)
+	name = prefix
+	location := p[prefix+".location"]
+	if inline == "" {
 		if location == "" {
 			return nil, "", nil
 		}

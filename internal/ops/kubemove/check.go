@@ -45,7 +45,9 @@ type Takeover struct {
 
 // New sets t's poll interval, dialer and resolver to their defaults.
 func New(t Takeover) *Takeover {
-	t.every, t.dial, t.lookup = time.Second, (&net.Dialer{Timeout: 2 * time.Second}).DialContext, net.DefaultResolver.LookupHost
+	t.every = time.Second
+	t.dial = (&net.Dialer{Timeout: 2 * time.Second}).DialContext
+	t.lookup = net.DefaultResolver.LookupHost
 	return &t
 }
 

@@ -142,9 +142,11 @@ func (t *Takeover) moveService(ctx context.Context, p plan, s movedService, node
 // which Kubernetes mirrors to an EndpointSlice, because some DNS servers read only Endpoints. Kubernetes may overwrite them once
 // more, so the caller retries until DNS agrees.
 func (t *Takeover) redirect(ctx context.Context, p plan, s movedService, nodes *service) error {
-	address, name := object{"ip": nodes.Spec.ClusterIP}, s.Name
+	address := object{"ip": nodes.Spec.ClusterIP}
+	name := s.Name
 	if p.Hostname != "" {
-		address["hostname"], name = p.Hostname, p.Hostname+"."+s.Name
+		address["hostname"] = p.Hostname
+		name = p.Hostname + "." + s.Name
 	}
 	endpoints := object{"metadata": object{"name": s.Name, "labels": labels{"service.kubernetes.io/headless": ""}},
 		"subsets": []object{{"addresses": []object{address}, "ports": []object{{"port": nodePort}}}}}

@@ -84,10 +84,12 @@ func (p *pod) port(ref any) int {
 // keeps reports whether dir is on a persistent volume in every container that mounts it, and whether that is a hostPath.
 func (p *pod) keeps(dir string) (yes, onMachine bool) {
 	for _, c := range p.Spec.Containers {
-		at, name := "", ""
+		at := ""
+		name := ""
 		for _, m := range c.VolumeMounts {
 			if mount := path.Clean(m.MountPath) + "/"; strings.HasPrefix(path.Clean(dir)+"/", mount) && len(mount) > len(at) {
-				at, name = mount, m.Name
+				at = mount
+				name = m.Name
 			}
 		}
 		if name == "" {

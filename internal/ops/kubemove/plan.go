@@ -118,7 +118,8 @@ func (p *planner) checkBroker() {
 
 // checkPod verifies that the pod is safe to delete (it is recreated with its data), and uses no host network or port.
 func (p *planner) checkPod() {
-	name, owners := p.plan.Pod, p.pod.Metadata.OwnerReferences
+	name := p.plan.Pod
+	owners := p.pod.Metadata.OwnerReferences
 	if len(owners) == 0 || owners[0].Kind != "StatefulSet" && owners[0].Kind != "ReplicaSet" {
 		p.refuse("pod %s must be restarted, and belongs to no StatefulSet or Deployment: run it in one, without an operator that would "+
 			"undo the migration", name)
@@ -151,10 +152,13 @@ func (p *planner) chooseServices() {
 		if !s.Spec.Selector.selects(&p.pod) {
 			continue
 		}
-		name, clients, other := s.Metadata.Name, false, ""
+		name := s.Metadata.Name
+		clients := false
+		other := ""
 		for _, port := range s.Spec.Ports {
 			if l := p.listenerAt(p.pod.port(port["targetPort"])); l != nil && l.Bound.Port == p.desired.port {
-				clients, port["targetPort"] = true, nodePort
+				clients = true
+				port["targetPort"] = nodePort
 			} else if l != nil {
 				other = l.Name
 			}
@@ -164,7 +168,8 @@ func (p *planner) chooseServices() {
 		case name == p.desired.service && !clients:
 			p.refuse("Service %s does not route to port %d of the broker: correct takeover.service or takeover.port", name, p.desired.port)
 		case name == p.desired.service:
-			p.plan.Selector, p.plan.Services = s.Spec.Selector, slices.Insert(p.plan.Services, 0, moved)
+			p.plan.Selector = s.Spec.Selector
+			p.plan.Services = slices.Insert(p.plan.Services, 0, moved)
 		case clients || s.headless() && (other != "" || name == p.pod.Spec.Subdomain):
 			p.plan.Services = append(p.plan.Services, moved)
 		case other != "":

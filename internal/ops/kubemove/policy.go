@@ -54,10 +54,12 @@ func (t *Takeover) applyPolicy(ctx context.Context, p plan, owners []object, pee
 	if err != nil || !t.RequirePolicy {
 		return err
 	}
-	for open, failed := 0, 0; failed < failedProbes; {
+	open := 0
+	for failed := 0; failed < failedProbes; {
 		failed++
 		if t.reaches(ctx, p) {
-			open, failed = open+1, 0
+			open++
+			failed = 0
 		}
 		if open == probes {
 			return fmt.Errorf("a NetworkPolicy does not keep other pods from pod %s: enable policies in the cluster's network plug-in, "+

@@ -165,7 +165,8 @@ func (c *comparison) compareBrokers(lifted map[string]string) {
 	delete(inEffect, synonyms.ReplicationFactor) // it counts only if it is set
 	maps.Copy(inEffect, c.old.Set)
 	maps.Copy(inEffect, lifted)
-	oldTopics, newTopics := synonyms.DefaultsOf(inEffect), synonyms.DefaultsOf(c.has)
+	oldTopics := synonyms.DefaultsOf(inEffect)
+	newTopics := synonyms.DefaultsOf(c.has)
 	for _, key := range slices.Concat(slices.Collect(maps.Keys(c.old.Set)), slices.Collect(maps.Keys(c.has))) {
 		want, known := inEffect[key]
 		got, given := c.has[key]
@@ -180,7 +181,8 @@ func (c *comparison) compareBrokers(lifted map[string]string) {
 		// Of synonyms such as log.retention.ms and log.retention.hours, require the one with the highest precedence.
 		for name := range synonyms.DefaultsOf(map[string]string{key: ""}) {
 			want, known = oldTopics[name]
-			key, got = synonyms.BrokerSettingOf(name), newTopics[name]
+			key = synonyms.BrokerSettingOf(name)
+			got = newTopics[name]
 		}
 		if known && !same(want, got) {
 			c.add(key, want)
@@ -251,7 +253,8 @@ func (c *comparison) missing() error {
 	for _, set := range slices.Sorted(slices.Values(c.sets)) {
 		section, rest, _ := strings.Cut(set, ".")
 		if section != last {
-			out, last = append(out, "  "+section+":"), section
+			out = append(out, "  "+section+":")
+			last = section
 		}
 		out = append(out, "    "+strings.Replace(rest, "=", ": ", 1))
 	}

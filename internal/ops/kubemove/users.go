@@ -104,7 +104,8 @@ func (t *Takeover) setPasswords(ctx context.Context, p plan) error {
 }
 
 func withPassword(u kafkawire.User, password string) (kafkawire.UserChange, error) {
-	hash, salt := sha512.New, []byte(rand.Text())
+	hash := sha512.New
+	salt := []byte(rand.Text())
 	if u.Mechanism == kafkawire.ScramSHA256 {
 		hash = sha256.New
 	}

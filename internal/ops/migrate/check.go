@@ -135,7 +135,8 @@ func (m *migration) examine(ctx context.Context) ([]doctor.Finding, error) {
 	}
 
 	running := m.Running
-	running.DryRun, running.WillCutOff = m.DryRun, true
+	running.DryRun = m.DryRun
+	running.WillCutOff = true
 	running.CheckCutOff = func(ctx context.Context) error {
 		b, err := cutoff.Find(ctx, cfg.Listeners, 0)
 		if err == nil {

@@ -20,7 +20,7 @@ type client struct {
 }
 
 func newClient(bc broker.Config) client {
-	return client{Client: kafkaclient.Client{ID: "lockstep-migrate", Addr: bc.BootstrapServer, TLS: bc.TLS, Login: bc.SASL}}
+	return client{ID: "lockstep-migrate", Addr: bc.BootstrapServer, TLS: bc.TLS, Login: bc.SASL}
 }
 
 // try returns why the client is not served. The error is not wrapped, because its cause would get advice on the admin port.

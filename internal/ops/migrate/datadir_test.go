@@ -18,7 +18,7 @@ import (
 // withFiles returns a migration whose data_dir has these files, and also holds the broker's records and the backup.
 func withFiles(t *testing.T, files map[string]string) *migration {
 	dir := t.TempDir()
-	m := &migration{Options: Options{Console: Console{Out: io.Discard}, Config: configs.Default(), ConfigFile: filepath.Join(t.TempDir(), "lockstep.yaml")}}
+	m := &migration{Out: io.Discard, Config: configs.Default(), ConfigFile: filepath.Join(t.TempDir(), "lockstep.yaml")}
 	m.Config.DataDir, m.Config.Backup.To, m.Broker.LogDirs = dir, filepath.Join(dir, "backup"), []string{filepath.Join(dir, "kafka/logs")}
 
 	all := make(map[string]string)
@@ -69,7 +69,7 @@ func TestOnlyStateThatIsOverIsSetAside(t *testing.T) {
 
 func TestOnlyOneCommandIsUnfinished(t *testing.T) {
 	config := filepath.Join(t.TempDir(), "lockstep.yaml")
-	written := record{Command: migrateCommand, Broker: Broker{Unit: "kafka.service", File: "/etc/kafka/server.properties"}}
+	written := record{Command: migrateCommand, Unit: "kafka.service", File: "/etc/kafka/server.properties"}
 	if err := written.write(config); err != nil {
 		t.Fatal(err)
 	}

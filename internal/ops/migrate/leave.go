@@ -119,7 +119,8 @@ func (l *departure) readState() error {
 
 // findBroker sets the record, unless the broker is the operator's job, or serves its clients already.
 func (l *departure) findBroker(ctx context.Context, stage leaving.Stage) (err error) {
-	if l.record, err = readRecord(l.ConfigFile, leaveCommand); l.record != nil && l.NodesOnly {
+	l.record, err = readRecord(l.ConfigFile, leaveCommand)
+	if l.record != nil && l.NodesOnly {
 		l.record = nil
 		return removeRecord(l.ConfigFile)
 	}

@@ -111,7 +111,11 @@ func clientsRemain(broker, node unitState, stops map[string]string) bool {
 
 // parseStops returns the states of the jobs that stop a unit, by unit. A restart becomes a start when its unit has stopped.
 func parseStops(jobs string) map[string]string {
-	const unit, kind, state = 1, 2, 3
+	const (
+		unit  = 1
+		kind  = 2
+		state = 3
+	)
 
 	stops := make(map[string]string)
 	for line := range strings.Lines(jobs) {

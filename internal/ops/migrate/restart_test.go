@@ -32,7 +32,7 @@ func fakeSystemctl(t *testing.T) (commands func() string) {
 func TestBrokerStartsAgainIfTheCommandIsKilled(t *testing.T) {
 	const killedEnv = "LOCKSTEP_TEST_KILLED_IN"
 	if dir := os.Getenv(killedEnv); dir != "" {
-		r := restart{record: &record{Broker: Broker{Unit: "kafka.service", File: filepath.Join(dir, "none")}, Dependants: []string{"connect.service"}},
+		r := restart{record: &record{Unit: "kafka.service", File: filepath.Join(dir, "none"), Dependants: []string{"connect.service"}},
 			configFile: filepath.Join(dir, "lockstep.yaml"), first: []string{nodeUnit}}
 		r.whileStopped = func(context.Context) error { return syscall.Kill(os.Getpid(), syscall.SIGKILL) }
 		t.Fatal(r.do(t.Context()))
@@ -57,7 +57,7 @@ func TestBrokerStartsAgainIfTheCommandIsKilled(t *testing.T) {
 func TestFailedRestartLeavesTheStartToItsCaller(t *testing.T) {
 	commands := fakeSystemctl(t)
 	dir := t.TempDir()
-	r := restart{record: &record{Broker: Broker{Unit: "kafka.service", File: filepath.Join(dir, "none")}}, configFile: filepath.Join(dir, "lockstep.yaml")}
+	r := restart{record: &record{Unit: "kafka.service", File: filepath.Join(dir, "none")}, configFile: filepath.Join(dir, "lockstep.yaml")}
 	r.whileStopped = func(context.Context) error { return os.ErrPermission }
 	if err := r.do(t.Context()); err == nil || strings.Contains(commands(), "start --no-block") {
 		t.Errorf("%v, and systemctl has got\n%s", err, commands())

@@ -15,7 +15,9 @@ func Run(words []string) (int, error) {
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2)
 	defer signal.Stop(signals)
 	cmd := exec.Command(words[0], words[1:]...) //nolint:noctx // only a signal ends it
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
+	cmd.Stdin = os.Stdin
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
 	if err := cmd.Start(); err != nil {
 		return 0, fmt.Errorf("start the container's command: %w; if its image has changed, run lockstep init update in its project", err)
 	}

@@ -150,6 +150,7 @@ func pass(ctx context.Context, client net.Conn, host string) {
 		}
 	})
 	_, _ = io.Copy(client, node) // any error ends the client's connection too
-	_, _ = client.Close(), node.Close()
+	_ = client.Close()
+	_ = node.Close()
 	up.Wait()
 }

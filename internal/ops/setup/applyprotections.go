@@ -43,7 +43,8 @@ func (s BrokerService) PlanProtections(givenUp []string) (u ProtectionUpdate, er
 	}
 	b := f.compared(java, node)
 	known, _ := s.accepted(f, java, node)
-	lost, sets := brokersettings.Compare(b, node), brokersettings.NodeSettings(b, node)
+	lost := brokersettings.Compare(b, node)
+	sets := brokersettings.NodeSettings(b, node)
 	maps.Copy(lost, known.Judge(b, node).Added) // only the record shows a closed port
 	for _, name := range slices.Sorted(maps.Keys(sets)) {
 		if lost[name] == "" {

@@ -82,7 +82,8 @@ func (b *Broker) askTopics(ctx context.Context, admin *broker.Admin) {
 	most := int64(0)
 	for _, own := range settings {
 		if n, err := strconv.ParseInt(own[kafkaconfig.MaxMessageBytes], 10, 64); err == nil && n > most {
-			most, b.Dynamic[kafkaconfig.MaxMessageBytes] = n, own[kafkaconfig.MaxMessageBytes]
+			most = n
+			b.Dynamic[kafkaconfig.MaxMessageBytes] = own[kafkaconfig.MaxMessageBytes]
 		}
 	}
 }

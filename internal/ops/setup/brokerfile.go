@@ -41,7 +41,8 @@ func withoutBlock(raw []byte) ([]byte, error) {
 	if len(marks) != 2 || !is(0, blockBegin) || !is(1, blockEnd) {
 		return nil, fmt.Errorf("it must have the comments %q and %q once each, or its own lines cannot be told from Lockstep's: delete those, with both comments", blockBegin, blockEnd)
 	}
-	before, after := raw[:marks[0][0]], raw[marks[1][1]:]
+	before := raw[:marks[0][0]]
+	after := raw[marks[1][1]:]
 	if len(after) == 0 { // else the empty line may be needed, to end a line that has a backslash
 		return emptyLast.ReplaceAll(before, []byte("$1")), nil
 	}
@@ -118,7 +119,8 @@ func withOwnController(lines, own kafkaconf.Properties, node configs.Config) (ka
 	if err != nil {
 		return nil, err
 	}
-	controllers, lines = controllersOnLoopback(own, controllers), maps.Clone(lines)
+	controllers = controllersOnLoopback(own, controllers)
+	lines = maps.Clone(lines)
 	if len(planned) > 0 && len(controllers) > 0 && controllers[0].Bound.Port != 0 && lines["sasl.mechanism.controller.protocol"] != "" {
 		controllers[0].Protocol = planned[0].Protocol
 		for key, value := range maps.Clone(lines) {

@@ -27,7 +27,8 @@ var singleBroker = kafkaconf.Properties{
 // settings and JAAS sections still apply. The node terminates TLS.
 func (p *Plan) brokerListeners(n Node) (all []kafkaconf.Listener) {
 	add := func(name, protocol string, port int) {
-		if at := p.brokerAddress(n, port); port != 0 {
+		at := p.brokerAddress(n, port)
+		if port != 0 {
 			all = append(all, kafkaconf.Listener{Name: name, Protocol: protocol, Bound: at, Advertised: at})
 		}
 	}
@@ -96,7 +97,8 @@ func (p *Plan) uses(port int) bool {
 // freshBroker returns the settings, except log.dirs, of a new Kafka in combined KRaft mode.
 func (p *Plan) freshBroker(n Node, password, storePassword string) kafkaconf.Properties {
 	lines := p.linesOf(n, false, password, storePassword)
-	lines["process.roles"], lines["node.id"] = "broker,controller", "1"
+	lines["process.roles"] = "broker,controller"
+	lines["node.id"] = "1"
 	lines["controller.quorum.voters"] = "1@" + p.newController(n).Bound.String()
 	return lines
 }
@@ -108,7 +110,9 @@ func (p *Plan) brokerLines(n Node, password, storePassword string) kafkaconf.Pro
 
 // linesOf returns the settings for the existing broker if inService, and otherwise for a new broker.
 func (p *Plan) linesOf(n Node, inService bool, password, storePassword string) kafkaconf.Properties {
-	lines, listeners, controllers := kafkaconf.Properties{}, p.brokerListeners(n), p.Controllers
+	lines := kafkaconf.Properties{}
+	listeners := p.brokerListeners(n)
+	controllers := p.Controllers
 	if !inService {
 		maps.Copy(lines, p.Shared)
 		controllers = []kafkaconf.Listener{p.newController(n)}
@@ -142,9 +146,12 @@ func (p *Plan) linesOf(n Node, inService bool, password, storePassword string) k
 	}
 	if l := p.certified(); l != nil {
 		prefix := kafkaconf.Prefix(l.Name) + "ssl."
-		lines[prefix+"client.auth"], lines[prefix+"key.password"] = configs.ClientAuthRequired, storePassword
+		lines[prefix+"client.auth"] = configs.ClientAuthRequired
+		lines[prefix+"key.password"] = storePassword
 		for store, file := range map[string]string{"keystore": brokerKeystore, "truststore": brokerTrust} {
-			lines[prefix+store+".type"], lines[prefix+store+".location"], lines[prefix+store+".password"] = "PKCS12", p.installed(n, file), storePassword
+			lines[prefix+store+".type"] = "PKCS12"
+			lines[prefix+store+".location"] = p.installed(n, file)
+			lines[prefix+store+".password"] = storePassword
 		}
 	}
 	return lines

@@ -44,10 +44,12 @@ func sign(ca *tls.Certificate, template *x509.Certificate, life time.Duration) (
 		return nil, err
 	}
 	now := time.Now()
-	template.NotBefore, template.NotAfter = now.Add(-backdated), now.Add(life)
+	template.NotBefore = now.Add(-backdated)
+	template.NotAfter = now.Add(life)
 	parent := &tls.Certificate{Leaf: template, PrivateKey: key}
 	if ca != nil {
-		if parent = ca; ca.Leaf.NotAfter.Before(template.NotAfter) {
+		parent = ca
+		if ca.Leaf.NotAfter.Before(template.NotAfter) {
 			template.NotAfter = ca.Leaf.NotAfter
 		}
 	}
@@ -105,7 +107,8 @@ func (t tree) putPair(certName, keyName string, pair *tls.Certificate) error {
 	if err != nil {
 		return fmt.Errorf("write %s: %w", keyName, err)
 	}
-	t[certName], t[keyName] = certificatePEM(pair.Certificate...), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})
+	t[certName] = certificatePEM(pair.Certificate...)
+	t[keyName] = pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})
 	return nil
 }
 

@@ -67,7 +67,8 @@ func (p *Plan) takeFloating(entries []string, nodes []*Node) error {
 	}
 
 	for _, n := range nodes {
-		n.Floating, n.Advertised = nil, ""
+		n.Floating = nil
+		n.Advertised = ""
 	}
 	for i, entry := range entries {
 		if err := p.addFloating(nodes[i%len(nodes)], entry); err != nil {
@@ -102,7 +103,8 @@ func (p *Plan) addFloating(n *Node, entry string) error {
 		}
 	}
 
-	n.Floating, n.Advertised = append(n.Floating, addr), cmp.Or(n.Advertised, name)
+	n.Floating = append(n.Floating, addr)
+	n.Advertised = cmp.Or(n.Advertised, name)
 	return nil
 }
 

@@ -51,7 +51,8 @@ func (p *Plan) putCompose(t tree, n Node, password, storePassword string) (err e
 			return err
 		}
 		if c.JAAS != "" {
-			t[jaasFile], node.Broker.JAASFile = []byte(c.JAAS), p.installed(n, jaasFile)
+			t[jaasFile] = []byte(c.JAAS)
+			node.Broker.JAASFile = p.installed(n, jaasFile)
 			node.Broker.Files = append(node.Broker.Files, node.Broker.JAASFile)
 		}
 	}
@@ -81,7 +82,8 @@ func (p *Plan) brokerStores(n Node) []string {
 
 // putMove adds the files and scripts that put the existing broker's container behind node 1.
 func (p *Plan) putMove(t tree, on *machine, node container.Node, lines kafkaconf.Properties) error {
-	c, n := p.Containers, p.Nodes[0]
+	c := p.Containers
+	n := p.Nodes[0]
 	m := container.Migration{Node: node, Storage: c.records, ClusterID: cmp.Or(c.clusterID, p.ClusterID), Settings: c.settings, NewSettings: lines, Files: p.brokerStores(n),
 		BinaryPath: p.path(n, "usr/local/lib/lockstep/relay"), CopyDir: p.path(n, "var/lib/lockstep-records"), StartScript: p.installed(n, starterFile),
 		DoctorFlags: c.source.scriptFlags()}
@@ -92,7 +94,9 @@ func (p *Plan) putMove(t tree, on *machine, node container.Node, lines kafkaconf
 		t[secretsFile] = secrets
 	}
 	if p.bridged() {
-		on.Relay, on.Broker, on.Hosts = m.BinaryPath, new(c.Broker.Ref()), map[int]string{}
+		on.Relay = m.BinaryPath
+		on.Broker = new(c.Broker.Ref())
+		on.Hosts = map[int]string{}
 		old, _, _ := c.settings.Listeners() // they were checked when the broker was read
 		for _, l := range old {
 			on.Hosts[l.Bound.Port] = l.Advertised.Host
@@ -102,7 +106,8 @@ func (p *Plan) putMove(t tree, on *machine, node container.Node, lines kafkaconf
 	if err != nil {
 		return err
 	}
-	if t[c.Broker.ComposeFileName()] = file; starter != nil {
+	t[c.Broker.ComposeFileName()] = file
+	if starter != nil {
 		t[starterFile] = starter
 	}
 	back, err := c.Broker.RollbackCompose(m)
@@ -112,7 +117,8 @@ func (p *Plan) putMove(t tree, on *machine, node container.Node, lines kafkaconf
 	if back != nil {
 		t[container.RollbackFile] = back
 	}
-	t[container.MoveScript], t[container.ExchangeScript] = c.Broker.MoveScript(m), c.Broker.ExchangeScript(m)
+	t[container.MoveScript] = c.Broker.MoveScript(m)
+	t[container.ExchangeScript] = c.Broker.ExchangeScript(m)
 	t[container.ExchangeFile], err = c.Broker.ExchangeCompose(m)
 	return err
 }

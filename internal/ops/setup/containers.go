@@ -49,7 +49,8 @@ func readContainer(ctx context.Context, s Source, raw []byte) (*Broker, error) {
 	}
 	b, err := newBroker(written, c.ProviderInputs())
 	b.java = c.JavaProperties()
-	if b.Container = c; err == nil && c.Kind() != "" {
+	b.Container = c
+	if err == nil && c.Kind() != "" {
 		err = b.setKind(c.Kind())
 	}
 	if c.Project.EngineErr != nil {
@@ -132,7 +133,8 @@ func forgetAddresses(b *Broker) error {
 	clients, controllers, err := b.Settings.Listeners()
 	for i := range clients {
 		l := &clients[i]
-		if l.Advertised = cmp.Or(l.Advertised, l.Bound); l.Advertised.Everywhere() {
+		l.Advertised = cmp.Or(l.Advertised, l.Bound)
+		if l.Advertised.Everywhere() {
 			l.Advertised.Host = b.Container.Service // Kafka then names its container, which only other containers know
 		}
 		if !kafkaconf.IsLoopback(l.Bound.Host) {
@@ -153,7 +155,9 @@ func forgetAddresses(b *Broker) error {
 // publish assigns each listener a host port, and an advertised address that every machine can resolve. A listener that was not
 // reachable from other machines stays private.
 func (p *Plan) publish(c *container.Broker) {
-	first, aliased, blocked := p.Nodes[0].Name, false, false
+	first := p.Nodes[0].Name
+	aliased := false
+	blocked := false
 	for i := range p.Listeners {
 		l := &p.Listeners[i]
 		var hosts []string
@@ -162,13 +166,15 @@ func (p *Plan) publish(c *container.Broker) {
 				hosts = append(hosts, mapped.HostIP)
 			}
 		}
-		if l.Allowed = nil; !slices.ContainsFunc(hosts, func(host string) bool { return !isPrivate(host) }) {
+		l.Allowed = nil
+		if !slices.ContainsFunc(hosts, func(host string) bool { return !isPrivate(host) }) {
 			l.Allowed = []string{configs.AllowCluster, configs.AllowLocal}
 		}
 		if l.Allowed != nil && hosts != nil {
 			l.Allowed = append(l.Allowed, privateNetworks...)
 		}
-		if l.Published = c.PublishedAddress(l.Bound.Port).Port; l.Published == 0 {
+		l.Published = c.PublishedAddress(l.Bound.Port).Port
+		if l.Published == 0 {
 			l.Published = p.freePort(c, l.Bound.Port)
 		}
 		// A name without a dot only resolves in Docker's DNS, or through /etc/hosts.

@@ -264,11 +264,13 @@ func (p *Plan) folder(n Node, s signers, shared tree) (t tree, notes []string, e
 	if t[configFile], err = p.config(n); err != nil {
 		return nil, nil, err
 	}
-	password, storePassword := secret(), secret()
+	password := secret()
+	storePassword := secret()
 	if err := errors.Join(s.putNodeCertificate(t, n), p.putBroker(t, n, password, storePassword)); err != nil || n.Witness {
 		return t, nil, err
 	}
-	if t[scramFile] = shared[scramFile]; p.makesBackupKey() && p.hasBackup(n) {
+	t[scramFile] = shared[scramFile]
+	if p.makesBackupKey() && p.hasBackup(n) {
 		t[backupKeyFile] = shared[backupKeyFile]
 	}
 	if p.User != "" {
@@ -297,7 +299,8 @@ func (p *Plan) putListenerCertificate(t tree, n Node, s signers, shared tree) (n
 	old, err := tls.X509KeyPair(shared[listenerCert], shared[listenerKey])
 	// Node 1 keeps the broker's certificate whatever its names, unless in a bridged container, whose names are only local.
 	if err == nil && (p.isFirst(n) && !p.bridged() && !p.hasClientNames() || covers(old.Leaf, hosts)) {
-		t[listenerCert], t[listenerKey] = shared[listenerCert], shared[listenerKey]
+		t[listenerCert] = shared[listenerCert]
+		t[listenerKey] = shared[listenerKey]
 		return nil, nil
 	}
 	if err == nil && (p.bridged() || p.hasClientNames()) { // clients bootstrap by the old names on every machine

@@ -54,7 +54,7 @@ func newSite(t *testing.T, brokerFile string) *site {
 	return &site{t: t, Options: &Options{
 		Dir: filepath.Join(testdir.InMemory(t), "cluster"), Root: testdir.InMemory(t), ClusterID: "MkU3OEVBNTcwNTJENDM2Qk",
 		Names: []string{"kafka-1.example", "kafka-2.example", "kafka-3.example"}, RaftPort: 7400, AdminPort: 7501, PortOffset: 10000,
-		Certificates: Certificates{Life: 730 * day}, Source: Source{Offline: true, File: write(t, filepath.Join(testdir.InMemory(t), "server.properties"), brokerFile)},
+		Life: 730 * day, Source: Source{Offline: true, File: write(t, filepath.Join(testdir.InMemory(t), "server.properties"), brokerFile)},
 	}}
 }
 

@@ -69,7 +69,8 @@ type change struct {
 // like returns the change with the mode and the owner of an existing file.
 func (c change) like(info fs.FileInfo) change {
 	if st, ok := info.Sys().(*syscall.Stat_t); ok {
-		c.uid, c.gid = int(st.Uid), int(st.Gid)
+		c.uid = int(st.Uid)
+		c.gid = int(st.Gid)
 	}
 	c.mode = info.Mode().Perm()
 	return c

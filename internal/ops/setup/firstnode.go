@@ -64,7 +64,8 @@ func (n *FirstNode) Config() configs.Config { return n.in.cfg }
 
 // ConfigToCheck is Config with the files that exist before Install.
 func (n *FirstNode) ConfigToCheck() (cfg configs.Config, err error) {
-	if cfg = n.in.cfg; !n.in.isInstalled() {
+	cfg = n.in.cfg
+	if !n.in.isInstalled() {
 		if cfg, err = n.configInFolder(); err != nil {
 			return cfg, err
 		}
@@ -86,7 +87,8 @@ func (n *FirstNode) configInFolder() (cfg configs.Config, err error) {
 	}
 
 	cfg = n.in.cfg
-	b, cc := &cfg.Broker, &cfg.Broker.ClientCertificates
+	b := &cfg.Broker
+	cc := &cfg.Broker.ClientCertificates
 	paths := []*string{&cfg.Admin.TokenFile, &cfg.SCRAM.KeyFile, &cfg.Backup.KeyFile, &b.SASL.PasswordFile, &cc.CACertFile, &cc.CAKeyFile}
 	for _, pair := range []*configs.TLS{&cfg.Raft.TLS, &cfg.Admin.TLS, &cfg.SSL.TLS, &b.SSL} {
 		paths = append(paths, &pair.CertFile, &pair.KeyFile, &pair.CAFile)

@@ -99,7 +99,8 @@ func (in *installer) upgradeKafka(u *unit) (string, error) {
 		return "", fmt.Errorf("nothing is changed: %w", err)
 	}
 
-	w, program := new(page), programFor(filepath.Join(in.dir, configFile))
+	w := new(page)
+	program := programFor(filepath.Join(in.dir, configFile))
 	for _, c := range in.changes {
 		w.line("wrote %s", shellWord(c.path))
 	}
@@ -127,16 +128,20 @@ func (in *installer) upgradeKafka(u *unit) (string, error) {
 
 // completeUnit plans the step for loaded files, which a unit of an earlier release lacks, for the broker as it is now.
 func (in *installer) completeUnit(u *unit) {
-	dirs, user := dirsIn(in.brokerProperties()), u.setting("User").value()
+	dirs := dirsIn(in.brokerProperties())
+	user := u.setting("User").value()
 	if len(dirs) == 1 && plainPath.MatchString(dirs[0]) && plainPath.MatchString(user) {
-		in.NewBroker.LogDir, in.NewBroker.User = dirs[0], user
+		in.NewBroker.LogDir = dirs[0]
+		in.NewBroker.User = user
 		in.placeHandOver()
 	}
 }
 
 // planKafka plans that the unit's command names the new directory. The rest of the unit is the operator's.
 func (in *installer) planKafka(u *unit) error {
-	start, old, now := u.setting("ExecStart"), u.kafka(), in.NewBroker.Kafka
+	start := u.setting("ExecStart")
+	old := u.kafka()
+	now := in.NewBroker.Kafka
 	if old == now {
 		return nil
 	}

@@ -154,7 +154,8 @@ func Renew(dir string, c Certificates, names ClientNames) (string, error) {
 		return "", err
 	}
 	defer d.lock.Close()
-	p, files := d.plan, tree{}
+	p := d.plan
+	files := tree{}
 	var notes []string
 	if names.Floating != nil || names.BootstrapName != "" {
 		if err := cmp.Or(p.takeClientNames(names), p.checkClientNames(names)); err != nil {

@@ -27,7 +27,8 @@ func (p *Plan) takeListeners(b *Broker, o Options) (notes []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	p.Controllers, p.QuorumPorts = controllersOnLoopback(b.Settings, controllers), quorumPorts(b.Settings, controllers)
+	p.Controllers = controllersOnLoopback(b.Settings, controllers)
+	p.QuorumPorts = quorumPorts(b.Settings, controllers)
 	if p.Moved {
 		p.Nodes[0].QuorumHosts = b.Settings.QuorumHosts()
 	}
@@ -43,7 +44,8 @@ func (p *Plan) takeListeners(b *Broker, o Options) (notes []string, err error) {
 		if len(o.Listeners) == 0 {
 			// A node's listener is reachable from other machines, so a private listener is restricted, or else closed.
 			hidden := kafkaconf.IsLoopback(l.Bound.Host) && !kafkaconf.IsLoopback(p.Nodes[0].Name)
-			if take = !hidden || !secured || needsLogin(b, taken); hidden {
+			take = !hidden || !secured || needsLogin(b, taken)
+			if hidden {
 				taken.Allowed = []string{configs.AllowCluster}
 			} else if host, _ := cleanHost(l.Bound.Host); isPrivate(host) {
 				taken.Allowed = append([]string{configs.AllowCluster}, privateNetworks...)
@@ -148,13 +150,16 @@ func (p *Plan) chooseSecurity(b *Broker) error {
 			continue
 		}
 		if first == nil {
-			first, p.ClientAuth = l, b.Settings.ClientAuth(l.Listener)
+			first = l
+			p.ClientAuth = b.Settings.ClientAuth(l.Listener)
 		}
 		compared := tlsSettings
 		if p.ClientAuth != configs.ClientAuthNone {
-			secured, compared = true, slices.Concat(tlsSettings, []string{"ssl.truststore.location", "ssl.truststore.certificates"})
+			secured = true
+			compared = slices.Concat(tlsSettings, []string{"ssl.truststore.location", "ssl.truststore.certificates"})
 		}
-		one, other := b.Settings.Of(first.Name), b.Settings.Of(l.Name)
+		one := b.Settings.Of(first.Name)
+		other := b.Settings.Of(l.Name)
 		if b.Settings.ClientAuth(l.Listener) != p.ClientAuth || slices.ContainsFunc(compared, func(key string) bool { return one[key] != other[key] }) {
 			return fmt.Errorf("the listeners %q and %q differ in their certificates or in ssl.client.auth, and a node has one setting for all: choose with --listeners", first.Name, l.Name)
 		}
@@ -230,10 +235,12 @@ func (p *Plan) addresses(n Node, l Listener) (bound, advertised kafkaconf.Endpoi
 
 // fixedAddresses is addresses without ClientNames.
 func (p *Plan) fixedAddresses(n Node, l Listener) (bound, advertised kafkaconf.Endpoint) {
-	bound, advertised = kafkaconf.Endpoint{Host: n.bind(), Port: l.Bound.Port}, kafkaconf.Endpoint{Host: n.Name, Port: l.published()}
+	bound = kafkaconf.Endpoint{Host: n.bind(), Port: l.Bound.Port}
+	advertised = kafkaconf.Endpoint{Host: n.Name, Port: l.published()}
 	oneMachine := kafkaconf.IsLoopback(n.Name)
 	if !oneMachine && !l.Bound.Everywhere() && !kafkaconf.IsLoopback(l.Bound.Host) {
-		if bound.Host = n.Name; p.isFirst(n) {
+		bound.Host = n.Name
+		if p.isFirst(n) {
 			bound.Host = l.Bound.Host
 		}
 	}

@@ -137,7 +137,8 @@ func (in *installer) planNewBroker() error {
 	case !slices.Equal(own, s.dirs) || !exists(filepath.Join(used, metaFile)):
 		return fmt.Errorf("%s is not empty, so nothing is changed: a new broker gets a directory of its own; name one with --log-dir", used)
 	}
-	in.storage.dirs, in.brokerFile = s.dirs, file
+	in.storage.dirs = s.dirs
+	in.brokerFile = file
 	in.placeHandOver()
 	in.placeBrokerLogConfig()
 	return in.placeUnit(file)

@@ -84,7 +84,8 @@ func (p *Plan) setListeners(d *yamlfile.Document, n Node) {
 	for _, l := range p.Listeners {
 		at, public := p.addresses(n, l)
 		name := l.nodeName()
-		bound, advertised = append(bound, name+"://"+at.String()), append(advertised, name+"://"+public.String())
+		bound = append(bound, name+"://"+at.String())
+		advertised = append(advertised, name+"://"+public.String())
 		if name != l.Protocol {
 			mapped = append(mapped, name+":"+l.Protocol)
 		}

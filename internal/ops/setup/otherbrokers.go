@@ -159,7 +159,8 @@ const otherStepsFile = "broker-steps.txt"
 
 // otherSteps returns the commands that put the existing broker behind node 1, and notes on them.
 func (p *Plan) otherSteps(s Source) (commands, notes []string) {
-	k, first := kinds[p.Kind], p.Nodes[0]
+	k := kinds[p.Kind]
+	first := p.Nodes[0]
 	moved := p.brokerAddress(first, p.OwnPort)
 	node, _ := p.addresses(first, p.Listeners[0])
 	if node.Everywhere() {

@@ -30,7 +30,8 @@ func (b *Broker) nameKind(name string) error {
 	case b.Kind != "" && b.Kind != name:
 		return fmt.Errorf("--broker-kind %s: --broker-config is that of %s; leave one of them out", name, kinds[b.Kind].name)
 	}
-	if b.kindGiven = true; name == kindKafka {
+	b.kindGiven = true
+	if name == kindKafka {
 		return nil
 	}
 	return b.setKind(name)
@@ -140,7 +141,8 @@ func (b *Broker) takeOtherListeners(reported, addr, advertised string) error {
 func looseEndpoint(text string) kafkaconf.Endpoint {
 	host, port, err := net.SplitHostPort(text)
 	if i := strings.LastIndex(text, ":"); err != nil && i >= 0 {
-		host, port = text[:i], text[i+1:]
+		host = text[:i]
+		port = text[i+1:]
 	}
 	number, _ := strconv.ParseUint(port, 10, 16)
 	return kafkaconf.Endpoint{Host: host, Port: int(number)}

@@ -47,7 +47,8 @@ func (all *redpandaListeners) UnmarshalYAML(n *yaml.Node) error {
 func (l redpandaListener) endpoint() (kafkaconf.Endpoint, error) {
 	at := kafkaconf.Endpoint{Host: l.Address}
 	port, err := strconv.ParseUint(l.Port, 10, 16)
-	if at.Port = int(port); err != nil || port == 0 {
+	at.Port = int(port)
+	if err != nil || port == 0 {
 		return at, fmt.Errorf("the port %q of a listener: write one from 1 to 65535", l.Port)
 	}
 	if !at.Everywhere() {

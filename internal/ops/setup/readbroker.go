@@ -120,7 +120,8 @@ func newBroker(written map[string]string, around kafkaconf.ProviderInputs) (*Bro
 // complete adds what the running broker reports or, with Offline, only the stored cluster id.
 func (b *Broker) complete(ctx context.Context, s Source) error {
 	if s.Offline {
-		if b.ClusterID = storedClusterID(b.Settings); b.Container != nil {
+		b.ClusterID = storedClusterID(b.Settings)
+		if b.Container != nil {
 			b.ClusterID = b.Container.ClusterID()
 		}
 		return nil

@@ -2,6 +2,7 @@ package setup
 
 import (
 	"errors"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -84,10 +85,8 @@ func TestRestoredFileKeepsTheOperatorsChanges(t *testing.T) {
 	restored := must(s.brokerFile().WithoutNode(s.config(1), true))
 
 	want := resolvedSettings([]byte(securedBroker))
-	for key, value := range map[string]string{"max.connections.per.ip": "70", "super.users": "User:admin;User:backup", "num.io.threads": "16",
-		"delete.topic.enable": "false", "log.retention.hours": "1"} {
-		want[key] = value
-	}
+	maps.Copy(want, map[string]string{"max.connections.per.ip": "70", "super.users": "User:admin;User:backup", "num.io.threads": "16",
+		"delete.topic.enable": "false", "log.retention.hours": "1"})
 	same(t, want, resolvedSettings(restored))
 }
 

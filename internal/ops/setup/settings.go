@@ -46,7 +46,8 @@ func (p *Plan) takeSettings(b *Broker, sets []string) (notes []string) {
 	listeners := p.listenerNames()
 	topicBatch, _ := strconv.ParseInt(b.Dynamic[kafkaconfig.MaxMessageBytes], 10, 64) // 0 if no topic has one
 	v := brokersettings.Judge(brokersettings.Move{Settings: b.Settings, Listeners: listeners, Nodes: len(p.Nodes), TopicBatch: topicBatch, Sets: sets})
-	p.Settings, p.Shared = v.Sets, kafkaconf.Properties{}
+	p.Settings = v.Sets
+	p.Shared = kafkaconf.Properties{}
 	var variables []string
 	for key, value := range brokersettings.ForKafka4(b.Settings) {
 		treatment := brokersettings.TreatmentOf(key, listeners)
@@ -55,7 +56,8 @@ func (p *Plan) takeSettings(b *Broker, sets []string) (notes []string) {
 		}
 		// Copy authentication settings unresolved, because their values may be secrets.
 		if ref, is := b.References[key]; is && (treatment == brokersettings.Access || ref.Err != nil) {
-			value, variables = ref.Text, append(variables, ref.Variables...)
+			value = ref.Text
+			variables = append(variables, ref.Variables...)
 		}
 		p.Shared[key] = value
 	}

@@ -122,7 +122,9 @@ func (w *page) swapBroker(program, oldUnit, newUnit string, flags ...string) {
 }
 
 func (p *Plan) firstSteps(o Options, b *Broker, files tree, notes []string) string {
-	w, first, others := new(page), p.Nodes[0], p.Nodes
+	w := new(page)
+	first := p.Nodes[0]
+	others := p.Nodes
 	w.line("%s has a folder for each node of the cluster %s. Nothing else was changed.", shellWord(o.Dir), p.ClusterID)
 	w.line("The certificates are valid until %s.", files.validUntil())
 	if p.Moved {
@@ -213,7 +215,8 @@ func programFor(config string) string {
 }
 
 func (p *Plan) addSteps(dir string, n Node, folder tree, notes []string) string {
-	w, flag := new(page), ""
+	w := new(page)
+	flag := ""
 	w.line("%s is the folder of node %d. Its certificates are valid until %s.", shellWord(filepath.Join(dir, n.Folder())), n.ID, folder.validUntil())
 	if n.Witness {
 		flag = " --witness"
@@ -265,7 +268,8 @@ func (p *Plan) renewSteps(dir string, nodes []Node, end string, notes []string) 
 }
 
 func (in *installer) steps() string {
-	w, program := new(page), programFor(filepath.Join(in.dir, configFile))
+	w := new(page)
+	program := programFor(filepath.Join(in.dir, configFile))
 	for _, what := range in.did {
 		w.line("%s", what)
 	}

@@ -43,10 +43,12 @@ func storageOf(text []byte) (*storage, error) {
 		return nil, err
 	}
 	s := &storage{text: text, settings: kafkaconf.Collect(entries)}
-	if s.dirs = s.settings.List("log.dirs"); len(s.dirs) == 0 {
+	s.dirs = s.settings.List("log.dirs")
+	if len(s.dirs) == 0 {
 		s.dirs = s.settings.List("log.dir")
 	}
-	if s.logDirs = len(s.dirs); s.logDirs == 0 {
+	s.logDirs = len(s.dirs)
+	if s.logDirs == 0 {
 		return nil, errors.New("it sets no log.dirs")
 	}
 	if dir := s.settings["metadata.log.dir"]; dir != "" && !slices.Contains(s.dirs, dir) {
@@ -153,7 +155,8 @@ func runTool(work string, as account, tool string, args []string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), formatTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, tool, args...)
-	cmd.Dir, cmd.WaitDelay = work, time.Second
+	cmd.Dir = work
+	cmd.WaitDelay = time.Second
 	// Use a minimal environment: the broker's variables, such as JMX_PORT, would break the tool.
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "JAVA_HOME=" + os.Getenv("JAVA_HOME"), "LOG_DIR=" + work}
 	if os.Geteuid() == 0 && as.uid != 0 {
@@ -178,7 +181,8 @@ func readFormatted(dir string) (tree, error) {
 		return nil, err
 	}
 	defer func() { _ = root.Close() }() // it was only read
-	files, base := tree{}, filepath.Base(dir)
+	files := tree{}
+	base := filepath.Base(dir)
 	err = fs.WalkDir(root.FS(), base, func(name string, d fs.DirEntry, err error) error {
 		if err == nil && d.Type().IsRegular() {
 			files[strings.TrimPrefix(name, base+"/")], err = root.ReadFile(name)
@@ -216,12 +220,14 @@ func (in *installer) formatOwn(text []byte) error {
 	} else if info, err := os.Stat(in.BrokerFile); err == nil && owner == nobody {
 		owner = ownerOf(info)
 	}
-	if err = errors.New("kafka-storage.sh is not found"); tool != "" {
+	err = errors.New("kafka-storage.sh is not found")
+	if tool != "" {
 		err = in.format(s, tool, owner)
 	}
 	switch {
 	case err == nil:
-		in.storage.dirs, in.storage.owner = s.dirs, owner
+		in.storage.dirs = s.dirs
+		in.storage.owner = owner
 	case in.NewBroker.Kafka != "":
 		return err
 	default:

@@ -76,11 +76,11 @@ func Update(ctx context.Context, o UpdateOptions) (string, error) {
 
 // moveOf returns what a node's configuration says about its move.
 func moveOf(cfg configs.Config, dir string) container.Migration {
-	m := container.Migration{ClusterID: cfg.Cluster.ID, StartScript: filepath.Join(dir, starterFile)}
-	m.Config = filepath.Join(dir, configFile)
-	m.Broker = &container.EmptyBroker{Address: looseEndpoint(cfg.Broker.BootstrapServer)}
+	m := container.Migration{ClusterID: cfg.Cluster.ID, StartScript: filepath.Join(dir, starterFile),
+		Config: filepath.Join(dir, configFile),
+		Broker: &container.EmptyBroker{Address: looseEndpoint(cfg.Broker.BootstrapServer)},
 
-	m.AdditionalPorts = []int{looseEndpoint(cfg.Raft.Listen).Port, looseEndpoint(cfg.Admin.Listen).Port}
+		AdditionalPorts: []int{looseEndpoint(cfg.Raft.Listen).Port, looseEndpoint(cfg.Admin.Listen).Port}}
 	for _, l := range cfg.Listeners {
 		m.AdditionalPorts = append(m.AdditionalPorts, l.Port)
 		m.Listeners = append(m.Listeners, container.Listener{Port: l.Port})

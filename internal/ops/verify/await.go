@@ -20,7 +20,8 @@ func (r *run) awaitCommitted(ctx context.Context, fsms map[int32]state) error {
 	late := r.askLate(ctx, fsms)
 
 	// The wait begins only now: asking about thousands of partitions may take longer than all of it.
-	deadline, tick := time.After(r.cfg.Wait), time.Tick(pollInterval)
+	deadline := time.After(r.cfg.Wait)
+	tick := time.Tick(pollInterval)
 	for late {
 		r.progressWaiting()
 		select {

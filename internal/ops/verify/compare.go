@@ -42,7 +42,8 @@ func (l *log) step(p *Partition) error {
 	if !b.OK {
 		p.differ(b.Base, "the batch on node %d is damaged: its body does not have the checksum that it names", l.node)
 	}
-	l.cur, l.next = &b, b.Last+1
+	l.cur = &b
+	l.next = b.Last + 1
 	return nil
 }
 
@@ -55,7 +56,8 @@ func (r *run) compareAll(ctx context.Context) error {
 // readLogs reads all replicas of a partition side by side over their common offset range (the overlap), up to the first
 // difference. It returns the logs, closed, and why they could not be read.
 func (r *run) readLogs(ctx context.Context, p *Partition, ahead readAhead) (logs []*log, unreachable []error, err error) {
-	p.Nodes, p.Batches = []int32{}, 0
+	p.Nodes = []int32{}
+	p.Batches = 0
 	for _, n := range r.replicaNodes(p) {
 		d, err := r.openLog(ctx, n, p, ahead)
 		if err != nil {
@@ -139,9 +141,11 @@ func (c *comparison) lastMark() int64 { return slices.Max(slices.Collect(maps.Ke
 
 // bound sets the overlap: from the highest log start to the lowest log end. It reports whether that has any offset.
 func (p *Partition) bound(logs []*log) bool {
-	p.Start, p.End = 0, p.run.lastMark()
+	p.Start = 0
+	p.End = p.run.lastMark()
 	for _, l := range logs {
-		p.Start, p.End = max(p.Start, l.digest.Start), min(p.End, l.digest.End)
+		p.Start = max(p.Start, l.digest.Start)
+		p.End = min(p.End, l.digest.End)
 	}
 
 	p.End = max(p.Start, p.End)
@@ -177,7 +181,7 @@ func (p *Partition) overlap(logs []*log) error {
 		if p.run.differences > before {
 			return nil
 		}
-		chain = chain.Advance(partlog.Item{Header: partlog.Header{Base: at.Base, CRC: at.CRC}, Length: at.Length})
+		chain = chain.Advance(partlog.Item{Base: at.Base, CRC: at.CRC, Length: at.Length})
 		p.Batches++
 		if p.Start == 0 {
 			whole = at.Hash
@@ -235,10 +239,12 @@ func (p *Partition) sameBatch(logs []*log, at *admin.BatchDigest) []*log {
 
 // sameBytes ignores the transaction status, and the hash if one of the logs does not begin at 0.
 func sameBytes(a, b *admin.BatchDigest) bool {
-	x, y := *a, *b
+	x := *a
+	y := *b
 	y.TxnStatus = x.TxnStatus
 	if x.Hash == "" || y.Hash == "" {
-		x.Hash, y.Hash = "", ""
+		x.Hash = ""
+		y.Hash = ""
 	}
 	return x == y
 }

@@ -27,7 +27,8 @@ func (r *run) checkLogStarts(fsms map[int32]state) {
 		var texts []string
 		for _, node := range slices.Sorted(maps.Keys(p.run.heads)) {
 			start := max(p.run.heads[node].Start, committed)
-			starts, texts = append(starts, start), append(texts, fmt.Sprintf("at %d on node %d", start, node))
+			starts = append(starts, start)
+			texts = append(texts, fmt.Sprintf("at %d on node %d", start, node))
 		}
 		if len(starts) > 0 && slices.Min(starts) != slices.Max(starts) {
 			p.differ(slices.Min(starts), "a broker has deleted records that others serve: the log starts %s", strings.Join(texts, ", "))

@@ -19,13 +19,16 @@ type gaps struct {
 // note merges a node's report, and returns whether it had new information.
 func (g *gaps) note(node int32, i *admin.PartitionInfo) (news bool) {
 	news = i.Compacted && !g.some
-	g.some, g.noLongerCompacted = g.some || i.Compacted, g.noLongerCompacted || i.NoLongerCompacted
+	g.some = g.some || i.Compacted
+	g.noLongerCompacted = g.noLongerCompacted || i.NoLongerCompacted
 	if i.Compacted && !i.OnlyLost && !slices.Contains(g.anywhere, node) {
-		g.anywhere, news = append(g.anywhere, node), true
+		g.anywhere = append(g.anywhere, node)
+		news = true
 	}
 	for _, l := range i.Lost {
 		if !slices.Contains(g.lost, l) {
-			g.lost, news = append(g.lost, l), true
+			g.lost = append(g.lost, l)
+			news = true
 		}
 	}
 	return news

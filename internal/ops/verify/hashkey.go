@@ -37,7 +37,8 @@ func (r *run) readPartitions(ctx context.Context) (map[int32]state, error) {
 
 // commonKey returns the id of the key that all hashes were made with.
 func commonKey(fsms map[int32]state) (string, error) {
-	key, seen := "", false
+	key := ""
+	seen := false
 	for node, st := range fsms {
 		for _, i := range st {
 			if i.HashKey == admin.UnknownKey {
@@ -46,7 +47,8 @@ func commonKey(fsms map[int32]state) (string, error) {
 			if seen && i.HashKey != key {
 				return "", ErrOtherKeys
 			}
-			key, seen = i.HashKey, true
+			key = i.HashKey
+			seen = true
 		}
 	}
 	return key, nil

@@ -110,7 +110,7 @@ func chain(batches []admin.BatchDigest) {
 	var h uint64
 	for i := range batches {
 		b := &batches[i]
-		h = partlog.Position{Hash: h}.Advance(partlog.Item{Header: partlog.Header{Base: b.Base, CRC: b.CRC}, Length: b.Length}).Hash
+		h = partlog.Position{Hash: h}.Advance(partlog.Item{Base: b.Base, CRC: b.CRC, Length: b.Length}).Hash
 		b.Hash = fmt.Sprintf("%016x", h)
 	}
 }

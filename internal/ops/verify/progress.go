@@ -30,7 +30,8 @@ func (r *run) progressOf(p *Partition) func(offset int64) {
 
 // progressWaiting reports which replicas are behind.
 func (r *run) progressWaiting() {
-	late, one := 0, ""
+	late := 0
+	one := ""
 	for _, p := range r.parts {
 		for node, why := range p.run.lateWhy {
 			late++

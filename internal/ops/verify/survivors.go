@@ -43,7 +43,7 @@ func (p *Partition) survivors(logs []*log) error {
 		}
 		p.noGap(next, at.offset)
 		next = at.offset + 1
-		chain = chain.Advance(partlog.Item{Header: partlog.Header{Base: at.offset, CRC: uint32(at.hash ^ at.hash>>32)}})
+		chain = chain.Advance(partlog.Item{Base: at.offset, CRC: uint32(at.hash ^ at.hash>>32)})
 		p.sameRecord(all, at)
 		p.run.reached(at.offset + 1)
 		for _, r := range all {
@@ -67,7 +67,8 @@ func (p *Partition) sameRecord(all []*reading, at *survivor) {
 		if !r.has(at.offset) {
 			continue
 		}
-		if here = append(here, r.log); r.records[0].hash != at.hash {
+		here = append(here, r.log)
+		if r.records[0].hash != at.hash {
 			p.differ(at.offset, "%s", describeRecords(all, at.offset))
 			return
 		}
@@ -115,7 +116,8 @@ func (r *reading) line(p *Partition) error {
 	if err := r.step(p); err != nil || r.cur == nil {
 		return err
 	}
-	if r.more = r.cur.More; !r.more {
+	r.more = r.cur.More
+	if !r.more {
 		r.batches++
 	}
 	return nil

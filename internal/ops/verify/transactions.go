@@ -25,7 +25,9 @@ func (p *Partition) compareTxnStatus(offset int64, logs []*log) {
 	with := func(f broker.TxnStatus) int {
 		return slices.IndexFunc(logs, func(l *log) bool { return l.cur.TxnStatus == f })
 	}
-	if aborted, kept := with(broker.Aborted), with(broker.Committed); aborted >= 0 && kept >= 0 {
+	aborted := with(broker.Aborted)
+	kept := with(broker.Committed)
+	if aborted >= 0 && kept >= 0 {
 		p.differ(offset, "the record there is aborted on node %d, and committed on node %d", logs[aborted].node, logs[kept].node)
 	}
 }

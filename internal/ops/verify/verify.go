@@ -226,7 +226,8 @@ func (r *run) begin(fsms map[int32]state) {
 				p.run.reached = r.progressOf(p)
 				r.parts[k] = p
 			}
-			p.run.start, p.run.committed = max(p.run.start, i.Start), max(p.run.committed, i.End)
+			p.run.start = max(p.run.start, i.Start)
+			p.run.committed = max(p.run.committed, i.End)
 			p.run.gaps.note(n.id, &i)
 			p.run.noteTransactions(&i)
 		}
@@ -315,8 +316,10 @@ func (r *run) conclude(missing []string) {
 	for _, p := range r.report.Partitions {
 		ok = ok && p.Result == Identical
 		if p.Result == Identical && p.run.gaps.uneven() {
-			p.Result, same = OnceCompacted, false
+			p.Result = OnceCompacted
+			same = false
 		}
 	}
-	r.report.Passed, r.report.Identical = ok, ok && same
+	r.report.Passed = ok
+	r.report.Identical = ok && same
 }

@@ -98,11 +98,13 @@ func (m *Machine) Find(ctx context.Context, cfg configs.Config) Result {
 		case h.Place == Unknown || h.Place == Elsewhere:
 			r.IsSingleMachine = false
 		case !meansLoopback(h.Name): // that may be a tunnel to the other machine
-			r.ActualNode, r.ActualHost = p.ID, h
+			r.ActualNode = p.ID
+			r.ActualHost = h
 		}
 	}
 	if r.Own.Place == Here || r.Own.Place == Loopback {
-		r.ActualNode, r.ActualHost = 0, Host{}
+		r.ActualNode = 0
+		r.ActualHost = Host{}
 	}
 	if r.Own.Place == Loopback && !r.IsSingleMachine {
 		r.LoopbackSettings = boundTo(cfg, r.Own.Name)

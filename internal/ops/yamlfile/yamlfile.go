@@ -44,7 +44,8 @@ func (d *Document) Set(path string, value any) (key *yaml.Node) {
 		if i == len(at.Content) {
 			at.Content = append(at.Content, Scalar(word), new(yaml.Node))
 		}
-		key, at = at.Content[i], at.Content[i+1]
+		key = at.Content[i]
+		at = at.Content[i+1]
 	}
 	n, ok := value.(*yaml.Node)
 	if !ok {

@@ -212,7 +212,7 @@ func TestWipedNodeStaysOut(t *testing.T) {
 			}
 		}
 		g := n1.Catalog()
-		req := &raft.RequestVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte("1"), Addr: []byte(c.peers[1])},
+		req := &raft.RequestVoteRequest{ProtocolVersion: 3, ID: []byte("1"), Addr: []byte(c.peers[1]),
 			Term: 1000, LastLogIndex: 1000, LastLogTerm: 1000}
 		var resp raft.RequestVoteResponse
 		if err := g.running.Load().trans.RequestVote("3", raft.ServerAddress(c.peers[3]), req, &resp); err == nil {

@@ -22,7 +22,7 @@ func (s *stores) installed(t *testing.T, index uint64) {
 		t.Fatal(err)
 	}
 	state := fsm.NewGroup(1).Encode()
-	snap := snapstore.Snapshot{Header: snapstore.Header{Index: index, CheckpointIndex: index, Incarnation: "leader"}, State: state, Checkpoint: state}
+	snap := snapstore.Snapshot{Index: index, CheckpointIndex: index, Incarnation: "leader", State: state, Checkpoint: state}
 	if _, err := sink.Write(snap.Encode()); err != nil {
 		t.Fatal(err)
 	}

@@ -173,7 +173,7 @@ func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 		checkpoint = fsm.NewGroup(m.group).Encode()
 	}
 	m.checkpoint.snapshotSize.Store(int64(len(state) + len(checkpoint)))
-	return &snapstore.Snapshot{Header: snapstore.Header{Index: index, CheckpointIndex: checkpointIndex, Incarnation: m.incarnation}, State: state, Checkpoint: checkpoint}, nil
+	return &snapstore.Snapshot{Index: index, CheckpointIndex: checkpointIndex, Incarnation: m.incarnation, State: state, Checkpoint: checkpoint}, nil
 }
 
 // Restore implements raft.FSM. Raft calls it at startup, and when a leader has sent a snapshot. The checkpoint in another node's

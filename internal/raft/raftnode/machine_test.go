@@ -59,7 +59,7 @@ func wantCheckpoint(t *testing.T, m *machine, index uint64, clock int64) {
 // A node uses the checkpoint in its own snapshot. It does not use another node's, nor one that
 // the log does not reach.
 func TestRestoreChoosesCheckpoint(t *testing.T) {
-	own := snapstore.Snapshot{Header: snapstore.Header{Index: 90, CheckpointIndex: 40, Incarnation: "me"}, State: stateAt(88), Checkpoint: stateAt(39)}
+	own := snapstore.Snapshot{Index: 90, CheckpointIndex: 40, Incarnation: "me", State: stateAt(88), Checkpoint: stateAt(39)}
 	t.Run("own", func(t *testing.T) {
 		m := storedMachine(t, "me", 100)
 		if err := m.restore(t, own); err != nil {
@@ -187,8 +187,8 @@ func (s failingSnaps) Open(string) (*raft.SnapshotMeta, io.ReadCloser, error) { 
 // incomplete snapshots are moved away.
 func TestSnapshotsThatCannotBeUsed(t *testing.T) {
 	s, cfg := storesForSnapshots(t)
-	putSnapshot(t, s, 1, snapstore.Snapshot{Header: snapstore.Header{Index: 10, CheckpointIndex: 5, Incarnation: "me"}})
-	putSnapshot(t, s, 1, snapstore.Snapshot{Header: snapstore.Header{Index: 20, CheckpointIndex: 5, Incarnation: "me"}})
+	putSnapshot(t, s, 1, snapstore.Snapshot{Index: 10, CheckpointIndex: 5, Incarnation: "me"})
+	putSnapshot(t, s, 1, snapstore.Snapshot{Index: 20, CheckpointIndex: 5, Incarnation: "me"})
 	newest := s.snaps.Last().ID
 	wrap := func(inner raft.SnapshotStore) raft.SnapshotStore {
 		return failingSnaps{inner, &fs.PathError{Op: "read", Path: "state.bin", Err: syscall.EIO}}

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -151,8 +152,8 @@ func (d *simDisk) powerCut() error {
 		if err != nil {
 			return err
 		}
-		for i := len(l.undos) - 1; i >= 0; i-- {
-			u := l.undos[i]
+		for _, u := range slices.Backward(l.undos) {
+
 			for from := int64(0); from < int64(len(u.was)); {
 				to := min(int64(len(u.was)), ((u.at+from)/sector+1)*sector-u.at)
 				if d.rnd.IntN(2) == 0 {

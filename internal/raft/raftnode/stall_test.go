@@ -124,7 +124,7 @@ func TestFollowerThatReceivesASnapshotIsNotStalled(t *testing.T) {
 		at := server[slices.IndexFunc(server, func(s raft.Server) bool { return transport.NodeOf(s.ID) == to })]
 		// It has an unknown version, so Raft reads it and keeps nothing.
 		first := make([]byte, 1<<20)
-		args := &raft.InstallSnapshotRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}, SnapshotVersion: raft.SnapshotVersionMax + 1,
+		args := &raft.InstallSnapshotRequest{ProtocolVersion: raft.ProtocolVersionMax, SnapshotVersion: raft.SnapshotVersionMax + 1,
 			Term: g.term(), LastLogIndex: 1 << 20, LastLogTerm: g.term(), Size: int64(len(first)) + 1}
 		body := io.MultiReader(bytes.NewReader(first), lateReader{strings.NewReader("x"), time.Now().Add(2 * testStall)})
 		sent := make(chan error)

@@ -261,7 +261,7 @@ func (conn *connection) lastAsPrevious() backlog.Item {
 		return backlog.Known(partlog.Header{Base: conn.end})
 	}
 	last := partlog.Of(b)
-	return backlog.Item{Item: partlog.Item{Kind: last.Kind, Header: last.Header}}
+	return backlog.Item{Kind: last.Kind, Header: last.Header}
 }
 
 // skipPresent drops batches that the broker already has, and compares the last of them. It reports false if it needs more batches.

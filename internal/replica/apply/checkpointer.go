@@ -327,8 +327,8 @@ func (f *feeder) stalledCandidates(up bool) []*pendingCheckpoint {
 	f.checkpoints.pendingMu.Lock()
 	defer f.checkpoints.pendingMu.Unlock()
 	var out []*pendingCheckpoint
-	for i := len(f.checkpoints.pending) - 1; i >= 0; i-- {
-		if c := f.checkpoints.pending[i]; c.state != nil && f.stalled(c.index, up) {
+	for _, c := range slices.Backward(f.checkpoints.pending) {
+		if c.state != nil && f.stalled(c.index, up) {
 			out = append(out, c)
 		}
 	}

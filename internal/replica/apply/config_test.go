@@ -75,7 +75,7 @@ func TestConfigReachesTheBroker(t *testing.T) {
 // An operator's direct change is undone, even if the settings never changed through Lockstep.
 func TestConfigOfANewTopic(t *testing.T) {
 	w := oldTopic(t)
-	if err := w.local.AlterConfig(t.Context(), kmsg.ConfigResourceTypeTopic, "a", map[string]*string{"compression.type": kmsg.StringPtr("gzip")}); err != nil {
+	if err := w.local.AlterConfig(t.Context(), kmsg.ConfigResourceTypeTopic, "a", map[string]*string{"compression.type": new("gzip")}); err != nil {
 		t.Fatal(err)
 	}
 	w.brokerSays("compression.type", "gzip")

@@ -290,7 +290,7 @@ func randomFaults(t *testing.T, seed int64, way broker.AppendMode) {
 
 func TestCompareFindsEveryDifference(t *testing.T) {
 	batch := makeBatch(3, 10, 1)
-	it := backlog.Item{Item: partlog.Item{Header: partlog.Header{Base: 10, Count: 3, Sequence: 77}}}
+	it := backlog.Item{Base: 10, Count: 3, Sequence: 77}
 	it.CRC = kafkawire.CRCWithProducer(batch, partlog.ProducerID(5), 0, 77)
 	it.Batch = batch
 	stored := func(base byte, edit func(b []byte)) kafkawire.Batch {

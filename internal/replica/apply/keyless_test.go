@@ -48,7 +48,7 @@ func TestSplitByKeys(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			it := backlog.Item{Index: 9, Copied: true, Item: partlog.Item{Header: partlog.Header{Base: 100, Count: b.Count(), Sequence: b.BaseSequence(), Epoch: 3, CRC: b.CRC()}, Batch: b}}
+			it := backlog.Item{Index: 9, Copied: true, Base: 100, Count: b.Count(), Sequence: b.BaseSequence(), Epoch: 3, CRC: b.CRC(), Batch: b}
 			parts, err := it.Keyed(5)
 			if err != nil {
 				t.Fatal(err)

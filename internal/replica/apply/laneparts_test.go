@@ -21,7 +21,7 @@ import (
 
 func batchesAt(bases ...int64) (out []backlog.Item) {
 	for i, base := range bases {
-		out = append(out, backlog.Item{Index: uint64(10 + i), Copied: true, Item: partlog.Item{Header: partlog.Header{Base: base, Count: 1}, Batch: make([]byte, 100)}})
+		out = append(out, backlog.Item{Index: uint64(10 + i), Copied: true, Base: base, Count: 1, Batch: make([]byte, 100)})
 	}
 	return out
 }
@@ -98,8 +98,8 @@ func TestProgressAfterATruncation(t *testing.T) {
 	s := laneState{phase: filling{}}
 	p := &s.progress
 	p.ack(9)
-	p.queue(&backlog.Item{Index: 4, Item: partlog.Item{Header: partlog.Header{Base: 9, Count: 3}}})
-	p.queue(&backlog.Item{Index: 5, Item: partlog.Item{Header: partlog.Header{Base: 12, Count: 1}}})
+	p.queue(&backlog.Item{Index: 4, Base: 9, Count: 3})
+	p.queue(&backlog.Item{Index: 5, Base: 12, Count: 1})
 	if p.maxQueued != 13 || s.blocks(3) || !s.blocks(4) {
 		t.Errorf("%+v", p)
 	}
@@ -126,7 +126,7 @@ func TestTruncationsTellWhichBatchesAreGone(t *testing.T) {
 		base    int64
 		removed bool
 	}{{10, 4, false}, {10, 5, true}, {25, 5, false}, {25, 8, true}, {31, 8, false}} {
-		if got := all.Removed(&backlog.Item{Index: c.index, Item: partlog.Item{Header: partlog.Header{Base: c.base}}}); got != c.removed {
+		if got := all.Removed(&backlog.Item{Index: c.index, Base: c.base}); got != c.removed {
 			t.Errorf("batch of entry %d at offset %d: removed %t", c.index, c.base, got)
 		}
 	}
@@ -161,7 +161,7 @@ func TestWaitersAreAnsweredOnce(t *testing.T) {
 }
 
 func TestLogStartIsDueOnceTheBrokerHasTheRecords(t *testing.T) {
-	s := logStart{startOffsets: startOffsets{want: 5}}
+	s := logStart{want: 5}
 	if _, due := s.due(4); due {
 		t.Error("the broker lacks records below it")
 	}

@@ -78,7 +78,7 @@ func TestNotesOfClosedPartitionsAreDeletedInOneWrite(t *testing.T) {
 		if err := w.applier.notes.Copied.PutTogether(tp, 1); err != nil {
 			t.Fatal(err)
 		}
-		if err := w.applier.notes.Refusals.Put(tp, &notes.Refusal{Batch: notes.Batch{TP: tp, Index: 1}}); err != nil {
+		if err := w.applier.notes.Refusals.Put(tp, &notes.Refusal{TP: tp, Index: 1}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -156,7 +156,7 @@ func TestNotesOfFormatVersion1(t *testing.T) {
 	quarantine, _ := a.notes.Quarantines.Get(tpA)
 	got := []any{binding, a.topics.Compacted(1), cuts, refused, copied, quarantine, a.notes.Quarantines.Rebuilding(1)}
 	want := []any{topics.Binding{Name: "a", UUID: [16]byte{1, 2}, Gone: true, HasCleanupPolicy: true}, true, backlog.Truncations{{Index: 7, Offset: 3}},
-		&notes.Refusal{Batch: notes.Batch{Offset: 3, Index: 6}, Details: &notes.RefusalDetails{Hash: 1, Sequence: 3, Code: 87}}, uint64(9), store.Quarantine{Reason: "divergent", From: 8}, true}
+		&notes.Refusal{Offset: 3, Index: 6, Details: &notes.RefusalDetails{Hash: 1, Sequence: 3, Code: 87}}, uint64(9), store.Quarantine{Reason: "divergent", From: 8}, true}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("read %+v, want %+v", got, want)
 	}

@@ -69,7 +69,7 @@ func (p *pipe) holdRefused(ref *appendError) {
 	clear(p.pending[1:])
 	p.pending = p.pending[:1]
 	first := l.refusal.current == nil
-	stored := notes.Refusal{Batch: notes.Batch{TP: l.tp, Offset: it.Base, Index: it.Index},
+	stored := notes.Refusal{TP: l.tp, Offset: it.Base, Index: it.Index,
 		Details: &notes.RefusalDetails{Hash: it.HashBefore, Sequence: it.SeqBefore, Code: ref.code, Message: ref.message, Certain: certain}}
 	if first {
 		l.refusal.current = &Refusal{Group: l.f.id, TP: l.tp, Topic: l.name, Index: it.Index, Offset: it.Base, Sequence: it.SeqBefore,

@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
-	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
 	"lockstep/internal/replica/apply/backlog"
 	"lockstep/internal/replica/replicastate"
@@ -160,7 +159,7 @@ func TestFailuresWithoutAReasonInARow(t *testing.T) {
 		"a reason":      func(p *pipe) { p.failures.isPermanent(other, &p.pending[0]) },
 		"another batch": func(p *pipe) { p.pending[0].Base++ },
 	} {
-		p := &pipe{pending: []backlog.Item{{Index: 1, Item: partlog.Item{Header: partlog.Header{Base: 7}}}}}
+		p := &pipe{pending: []backlog.Item{{Index: 1, Base: 7}}}
 		for i := range 2*maxUnexplained - 2 {
 			if i == maxUnexplained-1 {
 				end(p)
@@ -313,7 +312,7 @@ func TestServes(t *testing.T) {
 		"to be ended": {replicastate.Ready, "why", nil, false},
 		"refused":     {replicastate.Ready, "", &Refusal{}, false},
 	} {
-		l := &lane{laneState: laneState{condition: laneCondition{state: c.state}, requests: laneRequests{quarantine: c.fault}, refusal: laneRefusal{current: c.r}}}
+		l := &lane{condition: laneCondition{state: c.state}, requests: laneRequests{quarantine: c.fault}, refusal: laneRefusal{current: c.r}}
 		l.progress.acked = 5
 		if l.serves() != c.want || l.ready(5) != c.want || l.ready(6) {
 			t.Errorf("%s: serves %t, ready %t", name, l.serves(), l.ready(5))
@@ -332,7 +331,7 @@ func TestRefusalOfATruncatedBatch(t *testing.T) {
 	w.stop() // its lane is now this test's
 	l := w.applier.feeders[1].lanes[tpA]
 	l.condition.state = replicastate.Ready
-	first := backlog.Item{Index: 9, Item: partlog.Item{Header: partlog.Header{Base: 3, Count: 1}, Batch: makeBatch(1, 10, 1)}}
+	first := backlog.Item{Index: 9, Base: 3, Count: 1, Batch: makeBatch(1, 10, 1)}
 	p := &pipe{l: l.lane, pending: []backlog.Item{first}}
 	if _, why := l.truncate(backlog.Truncation{Index: 12, Offset: 3}); why.Offset != 3 {
 		t.Fatal(why)
@@ -345,7 +344,7 @@ func TestRefusalOfATruncatedBatch(t *testing.T) {
 	if len(p.pending) != 0 {
 		t.Errorf("%d batches that were cut are still to be sent", len(p.pending))
 	}
-	p.pending = []backlog.Item{{Index: 13, Item: partlog.Item{Header: partlog.Header{Base: 3, Count: 1}, Batch: first.Batch}}}
+	p.pending = []backlog.Item{{Index: 13, Base: 3, Count: 1, Batch: first.Batch}}
 	p.holdRefused(&appendError{code: kerr.InvalidRecord.Code})
 	if l.refusal.current == nil || l.refusal.current.Index != 13 {
 		t.Errorf("the batch that came to stand there: %+v", l.refusal.current)

@@ -74,7 +74,7 @@ func TestReadyAfterATruncation(t *testing.T) {
 		},
 		"from a snapshot": func(l laneInput) { l.installState(part) },
 	} {
-		l := laneInput{&lane{laneState: laneState{condition: laneCondition{state: replicastate.Ready}}}}
+		l := laneInput{&lane{condition: laneCondition{state: replicastate.Ready}}}
 		l.progress.acked, l.progress.required, l.progress.maxAcked, l.progress.maxQueued = 4, 9, 9, 9
 		if l.ready(0) {
 			t.Errorf("%s: ready without what it once had", name)

@@ -53,7 +53,7 @@ func randomTransactions(t *testing.T, seed int64) {
 	w.played.do(func() { w.played.misbehave(rand.New(rand.NewSource(seed))) })
 	m := &transactors{world: w, rnd: rand.New(rand.NewSource(seed))}
 	for i := range m.producers {
-		m.producers[i] = transactor{Transaction: partlog.Transaction{Writer: partlog.NewWriter(uint64(i))}, outcome: partlog.Abort}
+		m.producers[i] = transactor{Writer: partlog.NewWriter(uint64(i)), outcome: partlog.Abort}
 	}
 	for range 12 {
 		m.steps(12)

@@ -11,7 +11,7 @@ func TestBacklogOfAPartitionWithTransactions(t *testing.T) {
 	w := openTransaction(t, nil)
 	w.played.do(func() { // the broker hangs
 		w.write(1, 1)
-		want := Backlog{Oldest: w.heads[1].Index, Work: Work{Committed: 6, Written: 4, Transactional: 1}}
+		want := Backlog{Oldest: w.heads[1].Index, Committed: 6, Written: 4, Transactional: 1}
 		w.endTransaction(1)
 		w.send(fsm.TP{Topic: tpA.Topic, Partition: 1}, 1)
 		w.dealt(1)

@@ -59,7 +59,7 @@ type coordinated struct {
 }
 
 func (c coordinated) HangingTransactions(context.Context) ([]broker.Hanging, error) {
-	return []broker.Hanging{{Topic: "__consumer_offsets", Producer: broker.Producer{ID: 7}}}, c.hanging
+	return []broker.Hanging{{Topic: "__consumer_offsets", ID: 7}}, c.hanging
 }
 
 func (coordinated) Topics(context.Context) ([]broker.TopicInfo, error) {

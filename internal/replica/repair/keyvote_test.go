@@ -137,7 +137,7 @@ func (w *keyedWorld) setWeight(weight int) {
 
 // scrubKeys runs the scrub of keys until the test ends.
 func (w *keyedWorld) scrubKeys() *Scrubber {
-	host := pacedHost{onePartition: onePartition{p: w.p}, rounds: make(chan struct{}, 1)}
+	host := pacedHost{p: w.p, rounds: make(chan struct{}, 1)}
 	s := NewScrubber(host, ScrubConfig{Broker: w.local, Interval: time.Hour}, hclog.NewNullLogger())
 	go s.RunKeys(w.t.Context(), w.c)
 	oneRound(s)

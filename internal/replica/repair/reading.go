@@ -49,7 +49,7 @@ type reading struct {
 
 // newReading begins at a log's start. The hash begins with the empty log, or at the first hash point.
 func newReading(start, unhashed int64, want *fsm.Partition) *reading {
-	r := &reading{from: start, first: true, Position: partlog.Position{Offset: start}, chained: start == 0, unhashed: unhashed}
+	r := &reading{from: start, first: true, Offset: start, chained: start == 0, unhashed: unhashed}
 	for _, c := range want.HashPoints {
 		if c.Offset == start {
 			r.chained = true

@@ -83,7 +83,7 @@ func (w *txnWorld) write(producer int, keys string) {
 	p := &w.producers[producer]
 	if p.open == nil {
 		w.number++
-		p.open = &partlog.Transaction{Number: w.number, Writer: partlog.Writer{Producer: partlog.NewWriter(uint64(producer)).Producer, Turn: p.turn}}
+		p.open = &partlog.Transaction{Number: w.number, Producer: partlog.NewWriter(uint64(producer)).Producer, Turn: p.turn}
 		p.turn++
 	}
 	w.do(fsm.AppendInTransactionCommand(copyTP, *p.open, w.batch(fsm.ClientProducerBase+int64(producer), p.sequence, keys)))

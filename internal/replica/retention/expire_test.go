@@ -311,7 +311,7 @@ func TestWhichDeletionsOfBrokersAreCommitted(t *testing.T) {
 			}
 		}
 		s := &reconciliation{self: 1, broker: logs[1], peers: logs,
-			unreconciled: &unreconciled{partitionLog: partitionLog{limits: c.limits, end: 100}, voters: []int32{1, 2, 3}, brokerRetentionEnd: c.brokerRetentionEnd}}
+			unreconciled: &unreconciled{limits: c.limits, end: 100, voters: []int32{1, 2, 3}, brokerRetentionEnd: c.brokerRetentionEnd}}
 		if err := s.askStarts(t.Context()); err != nil {
 			t.Fatal(err)
 		}

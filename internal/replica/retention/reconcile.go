@@ -76,7 +76,7 @@ func (e *Enforcer) unreconciledOf(g *raftnode.Group, ahead map[fsm.TP]int64) (al
 			if p == nil || start <= p.LogStart {
 				continue
 			}
-			u := &unreconciled{partitionLog: partitionLog{tp: tp, topic: p.Name, start: p.LogStart}, group: g.ID, voters: voters, ahead: start}
+			u := &unreconciled{tp: tp, topic: p.Name, start: p.LogStart, group: g.ID, voters: voters, ahead: start}
 			if len(p.Spans) > 0 && p.Spans[0].Unread {
 				u.brokerRetentionEnd = p.Spans[0].End
 			}

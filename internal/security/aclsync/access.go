@@ -112,7 +112,8 @@ type Enforcer struct {
 
 // New returns an Enforcer that does nothing until Run.
 func New(cfg Config) *Enforcer {
-	cfg.Interval, cfg.CurrentFor = cmp.Or(cfg.Interval, reconcileInterval), cmp.Or(cfg.CurrentFor, LeaseTime)
+	cfg.Interval = cmp.Or(cfg.Interval, reconcileInterval)
+	cfg.CurrentFor = cmp.Or(cfg.CurrentFor, LeaseTime)
 	return &Enforcer{cfg: cfg, made: time.Now(), log: cfg.Logger.Named("access"), warned: make(map[string]bool), hostACLs: make(hostACLs)}
 }
 
@@ -149,7 +150,8 @@ func (e *Enforcer) syncLoop(ctx context.Context) {
 			wait := e.cfg.Interval
 			if err := e.enforce(ctx); err != nil {
 				e.log.Debug("cannot synchronize the broker's ACLs and quotas yet", "error", err)
-				wait, backoff = backoff, min(2*backoff, e.cfg.Interval)
+				wait = backoff
+				backoff = min(2*backoff, e.cfg.Interval)
 			} else {
 				backoff = minBackoff
 			}

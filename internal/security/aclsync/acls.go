@@ -76,7 +76,8 @@ func (e *Enforcer) enforceACLs(ctx context.Context, want *fsm.Access, s *compari
 		return nil
 	}
 	read := time.Now()
-	acls, err := []kafkawire.ACL(nil), broker.ErrNoAuthorizer
+	acls := []kafkawire.ACL(nil)
+	err := broker.ErrNoAuthorizer
 	if !e.cfg.NoACLs {
 		acls, err = e.cfg.Broker.ACLs(ctx)
 	}

@@ -27,7 +27,8 @@ func (seen hostACLs) rules(acls []kafkawire.ACL, want *fsm.Access, reconciled bo
 	has := make(map[kafkawire.ACL]bool, len(acls))
 	all := make([]kafkawire.ACL, 0, len(acls))
 	for _, acl := range acls {
-		if has[acl] = true; hostrules.NamesHost(acl) {
+		has[acl] = true
+		if hostrules.NamesHost(acl) {
 			seen[acl] = time.Time{}
 		}
 		if reconciled && want.ACLs[acl].Deleted {
@@ -39,7 +40,9 @@ func (seen hostACLs) rules(acls []kafkawire.ACL, want *fsm.Access, reconciled bo
 		switch {
 		case rule.Deleted || has[acl] || !denies(acl):
 		case hostrules.NamesHost(acl):
-			all, seen[acl], has[acl] = append(all, acl), time.Time{}, true
+			all = append(all, acl)
+			seen[acl] = time.Time{}
+			has[acl] = true
 		case reconciled:
 			all = append(all, atHost(acl, "0.0.0.0/0"), atHost(acl, "::/0"))
 		}

@@ -84,7 +84,9 @@ func lacks(own, theirs []string) string {
 func (e *Enforcer) HandleCall(known []byte) ([]byte, error) {
 	h := Holdings{User: e.cfg.User, Keys: e.cfg.Keys.ids(), Revision: e.applied.Get()}
 	if s := e.compared.Load(); s.current() {
-		h.Users, h.ACLs, h.Quotas = s.Users, s.ACLs, s.Quotas
+		h.Users = s.Users
+		h.ACLs = s.ACLs
+		h.Quotas = s.Quotas
 	}
 	raw, err := json.Marshal(h)
 	if err != nil || digestOf(raw) == string(known) {

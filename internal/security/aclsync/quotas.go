@@ -75,7 +75,8 @@ func (e *Enforcer) changeQuotas(ctx context.Context, want *fsm.Access, s *compar
 	own := e.ownQuotas()
 	var changes []kafkawire.QuotaChange
 	for _, q := range toSend(want.Quotas, s, differs) {
-		if rule := want.Quotas[q]; !slices.Contains(own, q) {
+		rule := want.Quotas[q]
+		if !slices.Contains(own, q) {
 			changes = append(changes, kafkawire.QuotaChange{Quota: q, Delete: rule.Deleted, Value: rule.Value})
 		}
 	}

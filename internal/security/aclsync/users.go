@@ -102,7 +102,8 @@ func (e *Enforcer) userChanges(want *fsm.Access, users []kafkawire.User, s *comp
 		if !c.Delete {
 			var err error
 			if c.Credential, err = e.cfg.Keys.decrypt(u, []byte(rule.Encrypted)); err != nil {
-				c.Delete, undecryptable = true, append(undecryptable, u.String())
+				c.Delete = true
+				undecryptable = append(undecryptable, u.String())
 			}
 		}
 		if !c.Delete || has[u] || s.isNew(rule) {

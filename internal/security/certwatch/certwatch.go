@@ -76,25 +76,34 @@ func (w *Watch) Run(ctx context.Context) {
 
 // Check updates the findings and the metric. It must not be called while Run is running.
 func (w *Watch) Check(now time.Time) {
-	s, logged := checkResult{ends: make(map[string]time.Time)}, make(map[string]time.Time)
+	s := checkResult{ends: make(map[string]time.Time)}
+	logged := make(map[string]time.Time)
 	for _, source := range w.sources {
 		cert := source.InUse(now)
 		if cert == nil {
 			continue
 		}
-		if s.ends[source.Name] = cert.NotAfter; cert.NotAfter.Sub(now) > Notice {
+		s.ends[source.Name] = cert.NotAfter
+		if cert.NotAfter.Sub(now) > Notice {
 			continue
 		}
-		kind, level, event, verb := finding.CertificateExpires, hclog.Warn, "a certificate expires soon", "expires"
+		kind := finding.CertificateExpires
+		level := hclog.Warn
+		event := "a certificate expires soon"
+		verb := "expires"
 		if now.After(cert.NotAfter) {
-			kind, level, event, verb = finding.CertificateExpired, hclog.Error, "a certificate has expired; new connections fail", "expired"
+			kind = finding.CertificateExpired
+			level = hclog.Error
+			event = "a certificate has expired; new connections fail"
+			verb = "expired"
 		}
 		end := cert.NotAfter.UTC().Format(time.DateTime) + " UTC"
 		found := finding.New(kind, "the certificate %.100q of %s %s on %s", cert.Subject, source.Name, verb, end).WithNext("%s", source.Next)
 		s.findings = append(s.findings, found)
 
 		text := found.What
-		if logged[text] = w.logged[text]; now.Sub(logged[text]) >= logEvery {
+		logged[text] = w.logged[text]
+		if now.Sub(logged[text]) >= logEvery {
 			logged[text] = now
 			w.log.Log(level, event, "of", source.Name, "subject", cert.Subject.String(), "end", end, "next", source.Next)
 		}

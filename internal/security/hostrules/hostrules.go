@@ -135,7 +135,8 @@ func javaText(addr netip.Addr) string {
 	if !addr.Is6() {
 		return addr.String()
 	}
-	b, groups := addr.As16(), make([]string, 8)
+	b := addr.As16()
+	groups := make([]string, 8)
 	for i := range groups {
 		groups[i] = fmt.Sprintf("%x", int(b[2*i])<<8|int(b[2*i+1]))
 	}

@@ -35,7 +35,8 @@ func NewTable(all map[kafkawire.Quota]float64) *Table {
 	t := &Table{rates: make(map[kafkawire.Quota]float64)}
 	for q, rate := range all {
 		if (q.Key == producerKey || q.Key == consumerKey) && rate > 0 {
-			t.rates[q], t.users = rate, t.users || q.UserIs != kafkawire.NameAbsent
+			t.rates[q] = rate
+			t.users = t.users || q.UserIs != kafkawire.NameAbsent
 		}
 	}
 	if len(t.rates) == 0 {

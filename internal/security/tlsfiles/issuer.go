@@ -49,14 +49,17 @@ func (i *Issuer) For(client *x509.Certificate, now time.Time) (*tls.Certificate,
 	names := append([]byte{}, client.RawSubject...) // DER is self-delimiting
 	for _, e := range client.Extensions {
 		if e.Id.Equal(subjectAltName) {
-			template.ExtraExtensions, names = append(template.ExtraExtensions, e), append(names, e.Value...)
+			template.ExtraExtensions = append(template.ExtraExtensions, e)
+			names = append(names, e.Value...)
 		}
 	}
-	id, ca := sha256.Sum256(names), i.ca.current()
+	id := sha256.Sum256(names)
+	ca := i.ca.current()
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	if i.by != ca.config || len(i.issued) >= maxIssued {
-		i.by, i.issued = ca.config, make(map[[sha256.Size]byte]*tls.Certificate)
+		i.by = ca.config
+		i.issued = make(map[[sha256.Size]byte]*tls.Certificate)
 	}
 	if c := i.issued[id]; c != nil && now.After(c.Leaf.NotBefore) && c.Leaf.NotAfter.Sub(now) > issuedFor/2 {
 		return c, nil

@@ -111,7 +111,8 @@ func (r *revocations) verify(s tls.ConnectionState) (err error) {
 // verifyChain needs a list from each CA of the chain, as Java does: without one, it is unknown whether a certificate is revoked.
 func (r *revocations) verifyChain(chain []*x509.Certificate) error {
 	for i, ca := range chain[1:] {
-		cert, lists := chain[i], r.of(ca)
+		cert := chain[i]
+		lists := r.of(ca)
 		if len(lists) == 0 {
 			return fmt.Errorf("ssl.crl_file has no revocation list of the CA %.100q", ca.Subject)
 		}

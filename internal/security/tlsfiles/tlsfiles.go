@@ -103,7 +103,9 @@ func (s *Server) current() *content {
 		}
 		var next *content
 		if next, err = s.read(); err == nil {
-			s.seen, s.loaded, s.reported = seen, next, ""
+			s.seen = seen
+			s.loaded = next
+			s.reported = ""
 			s.report(nil)
 			return next
 		}

@@ -136,7 +136,8 @@ func examine(dir string, fix func(name string, l acl.List) bool) Report {
 			return err
 		})
 
-		r.Broker, r.Err = f.broker.uid, firstRealError(r.Err, err)
+		r.Broker = f.broker.uid
+		r.Err = firstRealError(r.Err, err)
 		if !writable {
 			r.DeniedFolders = append(r.DeniedFolders, f.name)
 		}

@@ -108,7 +108,8 @@ func (g *Guard) repairAll(dirs, storedDirs []string) (found bool) {
 		if r.Folders == 0 && !slices.Equal(dirs, storedDirs) { // without loaded folders, an unreadable directory is no problem
 			continue
 		}
-		reports, found = append(reports, r), found || r.Folders > 0
+		reports = append(reports, r)
+		found = found || r.Folders > 0
 	}
 
 	g.reports.Set(reports)

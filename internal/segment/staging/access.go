@@ -114,9 +114,11 @@ func (ac access) grantPath(path string) error {
 
 // explainWriteError turns a write error into a message with advice, for Status.
 func explainWriteError(err error) string {
-	where, cause := "", err
+	where := ""
+	cause := err
 	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
-		where, cause = " in "+filepath.Dir(pathErr.Path), pathErr.Err // omit the file's name, which differs every time
+		where = " in " + filepath.Dir(pathErr.Path)
+		cause = pathErr.Err // omit the file's name, which differs every time
 	}
 
 	advice := ""

@@ -149,7 +149,8 @@ func (l *Log) reopen() error {
 	if err != nil {
 		return err
 	}
-	l.builder, l.out = b, newWriter(f, &l.topic.area.directBuffers)
+	l.builder = b
+	l.out = newWriter(f, &l.topic.area.directBuffers)
 	return nil
 }
 
@@ -176,7 +177,8 @@ func (l *Log) roll(base int64) error {
 	}
 
 	l.segments = append(l.segments, s)
-	l.builder, l.out = b, newWriter(f, &l.topic.area.directBuffers)
+	l.builder = b
+	l.out = newWriter(f, &l.topic.area.directBuffers)
 	return nil
 }
 
@@ -201,7 +203,8 @@ func (l *Log) release() (err error) {
 		l.out.dropBlock()
 		err = l.out.file.Close()
 	}
-	l.builder, l.out = nil, nil
+	l.builder = nil
+	l.out = nil
 	return err
 }
 

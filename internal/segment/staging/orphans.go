@@ -82,7 +82,9 @@ func (a *Area) addOrphansIn(ctx context.Context, dir string, orphans map[string]
 
 	for id := range staged {
 		n := orphans[id]
-		n.ID, n.Key.Owner, n.Sealed = id, id, true
+		n.ID = id
+		n.Key.Owner = id
+		n.Sealed = true
 		n.Layout.Dirs = append(n.Layout.Dirs, logDir{Path: dir})
 		name, err := os.ReadFile(filepath.Join(dir, id))
 		if err == nil && len(name) > 0 { // folders are created only after the tag is durable

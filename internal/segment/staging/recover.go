@@ -133,7 +133,8 @@ func (l *Log) recover() error {
 		if err := l.trim(s, b, size); err != nil {
 			return err
 		}
-		previous, end = b, s.End
+		previous = b
+		end = s.End
 	}
 	return nil
 }

@@ -84,7 +84,8 @@ func (a *Area) pauseIfUnusable(err error, minPause time.Duration) {
 	}
 
 	before := a.updateUsability(func(v *usability) {
-		v.reason, v.pausedUntil = u.reason, time.Now().Add(max(u.pause, minPause, time.Until(v.pausedUntil)))
+		v.reason = u.reason
+		v.pausedUntil = time.Now().Add(max(u.pause, minPause, time.Until(v.pausedUntil)))
 	})
 	if before.reason != u.reason {
 		a.cfg.Logger.Warn("new replicas are copied by Produce, not as segment files", "reason", u.reason)

@@ -51,7 +51,8 @@ func (a *Area) add(n manifest, needsListing bool) *Topic {
 // Stage begins or resumes the files that will replace an empty topic, and unseals them. config overrides the broker's default
 // topic configs. After ErrUnusable, the topic must be copied with Produce requests. After other errors, try again.
 func (a *Area) Stage(ctx context.Context, key Key, empty broker.TopicInfo, config map[string]string) (*Topic, error) {
-	status, t := a.Status(), a.topic(key)
+	status := a.Status()
+	t := a.topic(key)
 	inProgress := t != nil && t.err() == nil && a.usability.Get().selfTestPassed
 	if status.Reason != "" && !inProgress {
 		return nil, checkFailed("%s", status.Reason)
@@ -247,7 +248,9 @@ func (t *Topic) Seal(ctx context.Context) error {
 
 func (t *Topic) seal(emptyTopicID [16]byte, multipleDirs bool) error {
 	n := t.manifest.Get()
-	n.Sealed, n.EmptyTopicID, n.Layout.MultipleDirs = true, emptyTopicID, multipleDirs
+	n.Sealed = true
+	n.EmptyTopicID = emptyTopicID
+	n.Layout.MultipleDirs = multipleDirs
 
 	var paths []string
 	for _, l := range t.allLogs() {

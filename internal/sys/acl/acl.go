@@ -101,7 +101,8 @@ func (l List) Rights(tag Tag, id uint32) (rights uint16, found bool) {
 
 // With adds or replaces the entry of a user or a group. That opens the mask, so the other entries lose what it has denied them.
 func (l List) With(added Entry) List {
-	with, mask := List{added}, added.Rights
+	with := List{added}
+	mask := added.Rights
 	for _, e := range l {
 		if e.Tag == Mask || e.isFor(added.Tag, added.ID) {
 			continue

@@ -31,7 +31,10 @@ const lockWait = time.Second
 
 // The checksum's bucket sorts first, so a truncated page cannot lose it and keep other buckets. The value is txid 8 | sum 8 |
 // CRC-64 of both 8, big-endian.
-var sumBucket, sumKey = []byte("!checksum"), []byte("sum")
+var (
+	sumBucket = []byte("!checksum")
+	sumKey    = []byte("sum")
+)
 
 var table = crc64.MakeTable(crc64.ECMA)
 

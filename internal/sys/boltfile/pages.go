@@ -17,8 +17,13 @@ import (
 //	leaf:    flags 4 | position 4 | key length 4 | value length 4
 //	bucket:  root 8 | sequence 8 | a leaf page, if root is 0
 const (
-	headerLen, elementLen, bucketLen, metaLen = 16, 16, 16, 64
-	branchPage, leafPage, freelistPage        = 0x01, 0x02, 0x10
+	headerLen    = 16
+	elementLen   = 16
+	bucketLen    = 16
+	metaLen      = 64
+	branchPage   = 0x01
+	leafPage     = 0x02
+	freelistPage = 0x10
 
 	noFreelist   = ^uint64(0)
 	longFreelist = 0xffff // the count is in the first element
@@ -89,7 +94,8 @@ func walk(file io.ReaderAt, size int64, visit func(bucket, key, value []byte)) (
 // crash cannot tear a meta page, which fits in a sector.
 func newestMeta(file io.ReaderAt, size uint64) (newest meta, err error) {
 	for i := range uint64(2) {
-		at, b := i*newest.pageSize+headerLen, make([]byte, metaLen)
+		at := i*newest.pageSize + headerLen
+		b := make([]byte, metaLen)
 		if at+metaLen > size {
 			return meta{}, damaged("it has only %d bytes", size)
 		}
@@ -212,7 +218,8 @@ func parsePage(p []byte) (es []element, branch bool, err error) {
 	if len(p) < headerLen {
 		return nil, false, damaged("a page has %d bytes", len(p))
 	}
-	kind, count := order.Uint16(p[8:]), uint64(order.Uint16(p[10:]))
+	kind := order.Uint16(p[8:])
+	count := uint64(order.Uint16(p[10:]))
 	next := headerLen + count*elementLen
 	if kind != branchPage && kind != leafPage || next > uint64(len(p)) {
 		return nil, false, damaged("a page of kind %d has %d keys", kind, count)
@@ -220,15 +227,23 @@ func parsePage(p []byte) (es []element, branch bool, err error) {
 	for i := range count {
 		at := headerLen + i*elementLen
 		word := func(n uint64) uint64 { return uint64(order.Uint32(p[at+4*n:])) }
-		e, position, keyLen, valueLen := element{flags: uint32(word(0))}, word(1), word(2), word(3)
+		e := element{flags: uint32(word(0))}
+		position := word(1)
+		keyLen := word(2)
+		valueLen := word(3)
 		if kind == branchPage {
-			e, position, keyLen, valueLen = element{child: order.Uint64(p[at+8:])}, word(0), word(1), 0
+			e = element{child: order.Uint64(p[at+8:])}
+			position = word(0)
+			keyLen = word(1)
+			valueLen = 0
 		}
 		if at+position != next || keyLen == 0 || next+keyLen+valueLen > uint64(len(p)) {
 			return nil, false, damaged("key %d of a page is not in its place", i)
 		}
-		e.key, e.value = p[next:next+keyLen], p[next+keyLen:next+keyLen+valueLen]
-		es, next = append(es, e), next+keyLen+valueLen
+		e.key = p[next : next+keyLen]
+		e.value = p[next+keyLen : next+keyLen+valueLen]
+		es = append(es, e)
+		next = next + keyLen + valueLen
 	}
 	return es, kind == branchPage, nil
 }
@@ -242,9 +257,11 @@ func (r *pageReader) checkFreelist() error {
 	if err != nil {
 		return err
 	}
-	count, ids := uint64(order.Uint16(p[10:])), p[headerLen:]
+	count := uint64(order.Uint16(p[10:]))
+	ids := p[headerLen:]
 	if count == longFreelist {
-		count, ids = order.Uint64(ids), ids[8:]
+		count = order.Uint64(ids)
+		ids = ids[8:]
 	}
 	if order.Uint16(p[8:]) != freelistPage || count > uint64(len(ids))/8 {
 		return damaged("page %d is not a list of free pages", r.freelist)

@@ -49,7 +49,8 @@ func passed(p Point) time.Duration {
 	defer o.Unlock()
 	st, err := os.Stat(o.path)
 	if err != nil {
-		o.point, o.written = "", time.Time{}
+		o.point = ""
+		o.written = time.Time{}
 		return 0
 	}
 	if !st.ModTime().Equal(o.written) {
@@ -78,7 +79,9 @@ func passed(p Point) time.Duration {
 // read reads a new trigger. The caller holds the lock.
 func read(written time.Time) {
 	o := &trigger
-	o.point, o.written, o.pause = "", written, 0
+	o.point = ""
+	o.written = written
+	o.pause = 0
 	raw, err := os.ReadFile(o.path)
 	if err != nil {
 		return
@@ -98,5 +101,7 @@ func read(written time.Time) {
 		panic(fmt.Sprintf("failpoint trigger %q: unknown action", raw))
 	}
 	point, behind, _ := strings.Cut(fields[0], "@")
-	o.point, o.behind, o.primed = Point(point), Point(behind), false
+	o.point = Point(point)
+	o.behind = Point(behind)
+	o.primed = false
 }

@@ -64,7 +64,8 @@ func (q *Queue) Write(p []byte) (int, error) {
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.lines, q.bytes = append(q.lines, line), q.bytes+len(line)+lineOverhead
+	q.lines = append(q.lines, line)
+	q.bytes = q.bytes + len(line) + lineOverhead
 	for q.bytes > limit {
 		q.takeOldest()
 		q.noteDropped()
@@ -76,12 +77,17 @@ func (q *Queue) Write(p []byte) (int, error) {
 // takeOldest is called with q.mu held.
 func (q *Queue) takeOldest() []byte {
 	line := q.lines[0]
-	q.lines[0], q.lines, q.bytes = nil, q.lines[1:], q.bytes-len(line)-lineOverhead
+	q.lines[0] = nil
+	q.lines = q.lines[1:]
+	q.bytes = q.bytes - len(line) - lineOverhead
 	return line
 }
 
 // noteDropped is called with q.mu held.
-func (q *Queue) noteDropped() { q.dropped, q.droppedAt = q.dropped+1, time.Now() }
+func (q *Queue) noteDropped() {
+	q.dropped++
+	q.droppedAt = time.Now()
+}
 
 func (q *Queue) droppedSoFar() int64 {
 	q.mu.Lock()

@@ -44,8 +44,11 @@ func dialAny(ctx context.Context, network Network, addresses []string, port stri
 	defer cancel()
 
 	var winner net.Conn
-	errs, ended := make([]error, len(addresses)), make(chan net.Conn)
-	for started, running := 0, 0; ; {
+	errs := make([]error, len(addresses))
+	ended := make(chan net.Conn)
+	started := 0
+	running := 0
+	for {
 		var next <-chan time.Time
 		if winner == nil && started < len(addresses) {
 			go func(i int) {
@@ -53,7 +56,9 @@ func dialAny(ctx context.Context, network Network, addresses []string, port stri
 				c, errs[i] = network.Dial(ctx, net.JoinHostPort(addresses[i], port))
 				ended <- c
 			}(started)
-			started, running, next = started+1, running+1, time.After(nextAfter)
+			started++
+			running++
+			next = time.After(nextAfter)
 		}
 		if running == 0 {
 			break

@@ -196,7 +196,8 @@ func (d *Dialer) lookUp(host string) *name {
 		return n
 	}
 
-	n.began, n.running = time.Now(), make(chan struct{})
+	n.began = time.Now()
+	n.running = make(chan struct{})
 	d.wg.Go(func() {
 		ctx, cancel := context.WithTimeout(d.ctx, lookupTimeout)
 		defer cancel()
@@ -224,7 +225,9 @@ func (d *Dialer) finish(n *name, addresses []string, err error, inUse bool) {
 		return
 	}
 
-	n.err, n.took, n.inUse = err, time.Since(n.began), inUse
+	n.err = err
+	n.took = time.Since(n.began)
+	n.inUse = inUse
 	switch {
 	case err == nil:
 		n.addresses = addresses

@@ -86,14 +86,17 @@ func set(m mode) {
 // follow calls set only for a change, because that stops all goroutines for a moment.
 func follow(ctx context.Context, used func() time.Duration, queued func() uint64, isStarved func(cores float64) bool, set func(mode)) {
 	defer set(normal)
-	current, calm := normal, 0
+	current := normal
+	calm := 0
 	for {
-		began, before := time.Now(), used()
+		began := time.Now()
+		before := used()
 		if !watch.Pause(ctx, lookEvery) {
 			return
 		}
 		took := time.Since(began)
-		cores, limit := float64(used()-before)/float64(took), calmCores
+		cores := float64(used()-before) / float64(took)
+		limit := calmCores
 		if current == oneThread {
 			limit = busyCores
 		}
@@ -104,7 +107,8 @@ func follow(ctx context.Context, used func() time.Duration, queued func() uint64
 
 		next := normal
 		if isStarved(cores) {
-			next, calm = starved, 0
+			next = starved
+			calm = 0
 		} else if calm == calmLooks {
 			next = oneThread
 		}

@@ -55,8 +55,10 @@ func (s *starvation) takeReading() {
 	if s.goroutines() >= leastGoroutines && ran > s.ran && waited-s.waited >= starvedFrom*(ran-s.ran) {
 		s.looksLeft = starvedReadings * looksPerReading
 	}
-	s.ran, s.waited = ran, waited
-	s.looks, s.wasBusy = 0, false
+	s.ran = ran
+	s.waited = waited
+	s.looks = 0
+	s.wasBusy = false
 }
 
 // threadTimes returns how long the threads of the process have run, and how long they have waited for a core. Both are zero on

@@ -163,7 +163,9 @@ func (b *Bar) show() {
 		return
 	}
 	text := words[0] + " " + b.state.bar() + " " + strings.Join(words[1:], "  ")
-	if limit, runes := max(b.style.width()-1, 0), []rune(text); len(runes) > limit {
+	limit := max(b.style.width()-1, 0)
+	runes := []rune(text)
+	if len(runes) > limit {
 		text = string(runes[:limit])
 	}
 	if b.style.color {

@@ -29,7 +29,11 @@ func Span(d time.Duration) string { return Seconds(d.Seconds()) }
 
 // Seconds is Span for a number of seconds.
 func Seconds(seconds float64) string {
-	const minute, hour, day = 60, 3600, 24 * 3600
+	const (
+		minute = 60
+		hour   = 3600
+		day    = 24 * 3600
+	)
 
 	switch seconds = math.Round(max(seconds, 0)); {
 	case seconds < 2*minute:

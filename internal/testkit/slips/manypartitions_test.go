@@ -26,7 +26,7 @@ func TestManyPartitions(t *testing.T) {
 		t.Run(fmt.Sprintf("seed-%d", first+i), func(t *testing.T) {
 			dir, artifacts := testdir.InMemory(t), t.ArtifactDir()
 			synctest.Test(t, func(t *testing.T) {
-				r := newRound(t, first+i, plan{cluster: cluster{Nodes: 3, Groups: 1, ShortLogs: true}}, dir)
+				r := newRound(t, first+i, plan{Nodes: 3, Groups: 1, ShortLogs: true}, dir)
 				defer r.close(artifacts)
 				r.playManyPartitions()
 			})

@@ -46,7 +46,7 @@ const (
 
 func newSickPlan(seed uint64) sickPlan {
 	rnd := rand.New(rand.NewPCG(seed, 84))
-	p := sickPlan{cluster: cluster{Nodes: 3, Groups: 1 + rnd.IntN(2), Witness: seed%4 == 0, UsersSettings: true}}
+	p := sickPlan{Nodes: 3, Groups: 1 + rnd.IntN(2), Witness: seed%4 == 0, UsersSettings: true}
 	if seed%16 == 15 {
 		p.Nodes, p.Groups = 5, 1
 	}

@@ -51,8 +51,8 @@ func firstErrorIn(v reflect.Value) error {
 		if code := v.FieldByName("ErrorCode"); code.IsValid() && code.Int() != 0 {
 			return kerr.ErrorForCode(int16(code.Int()))
 		}
-		for i := range v.NumField() {
-			parts = append(parts, v.Field(i))
+		for _, field := range v.Fields() {
+			parts = append(parts, field)
 		}
 	case reflect.Slice:
 		for i := range v.Len() {

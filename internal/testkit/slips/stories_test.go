@@ -20,7 +20,7 @@ func playStory(t *testing.T, steps func(r *round)) {
 
 	dir, artifacts := testdir.InMemory(t), t.ArtifactDir()
 	synctest.Test(t, func(t *testing.T) {
-		r := newRound(t, 0, plan{cluster: cluster{Nodes: 3, Groups: 1, ShortLogs: true}}, dir)
+		r := newRound(t, 0, plan{Nodes: 3, Groups: 1, ShortLogs: true}, dir)
 		defer r.close(artifacts)
 		r.begin()
 		r.fill()

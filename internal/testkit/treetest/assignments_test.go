@@ -10,14 +10,14 @@ import (
 	"testing"
 )
 
-// coreFolders have the code on which the safety of records depends.
-var coreFolders = []string{"proxy/", "fsm/", "transport/", "internal/replica/", "internal/raft/"}
+// testFolders have no code of the product.
+var testFolders = []string{"e2e/", "internal/testkit/"}
 
 // Without this test, the limits of TestSizes could be met by packing several decisions into one line.
 func TestOneAssignmentToALine(t *testing.T) {
 	for _, s := range sources(t) {
-		inCore := slices.ContainsFunc(coreFolders, func(folder string) bool { return strings.HasPrefix(s.path, folder) })
-		if !inCore || s.isTest() {
+		onlyForTests := slices.ContainsFunc(testFolders, func(folder string) bool { return strings.HasPrefix(s.path, folder) })
+		if onlyForTests || s.isTest() {
 			continue
 		}
 

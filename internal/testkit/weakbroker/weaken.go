@@ -50,7 +50,7 @@ func (f *Front) weaken(req kmsg.Request) func(kmsg.Response) {
 			return func(resp kmsg.Response) {
 				for _, name := range names {
 					t := kmsg.NewDeleteTopicsResponseTopic()
-					t.Topic = kmsg.StringPtr(name)
+					t.Topic = new(name)
 					resp.(*kmsg.DeleteTopicsResponse).Topics = append(resp.(*kmsg.DeleteTopicsResponse).Topics, t)
 				}
 			}

@@ -49,7 +49,8 @@ func (p *Plan) Assign(members []*consumers.ModernMember, standbys int) {
 	var all, stateful []fsm.TP
 	for i := range p.subtopologies {
 		for n := range p.taskCount(i) {
-			if all = append(all, activeTask(i, n)); len(p.subtopologies[i].StateChangelogTopics) > 0 {
+			all = append(all, activeTask(i, n))
+			if len(p.subtopologies[i].StateChangelogTopics) > 0 {
 				stateful = append(stateful, activeTask(i, n))
 			}
 		}
@@ -90,7 +91,8 @@ func newAssignor(members []*consumers.ModernMember) *assignor {
 			a.processes = append(a.processes, byID[id])
 		}
 		t := &thread{ModernMember: m, process: byID[id]}
-		a.threads, t.process.threads = append(a.threads, t), append(t.process.threads, t)
+		a.threads = append(a.threads, t)
+		t.process.threads = append(t.process.threads, t)
 		for _, task := range m.Target {
 			a.previousOwners[task] = append(a.previousOwners[task], t)
 		}
@@ -101,12 +103,14 @@ func newAssignor(members []*consumers.ModernMember) *assignor {
 }
 
 func (a *assignor) assign(t *thread, task fsm.TP) {
-	t.Target, t.process.taskCount = append(t.Target, task), t.process.taskCount+1
+	t.Target = append(t.Target, task)
+	t.process.taskCount++
 	a.isHosted[placement{ActiveOf(task), t.process}] = true
 }
 
 func (a *assignor) assignActive(tasks []fsm.TP) {
-	quota, extra := len(tasks)/len(a.threads), len(tasks)%len(a.threads)
+	quota := len(tasks) / len(a.threads)
+	extra := len(tasks) % len(a.threads)
 	byLoad := newQueue(a.processes)
 
 	// keep assigns each task to its least loaded candidate if that member is below its quota, and returns the remaining tasks.

@@ -30,7 +30,8 @@ func (p *Plan) Endpoints(members []*consumers.ModernMember) *Endpoints {
 			tasks[at] = append(tasks[at], m.Assigned...)
 		}
 	}
-	e, hash := &Endpoints{all: []kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpoint{}}, fnv.New32a()
+	e := &Endpoints{all: []kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpoint{}}
+	hash := fnv.New32a()
 	for _, at := range slices.SortedFunc(maps.Keys(tasks), func(a, b consumers.Endpoint) int {
 		return cmp.Or(cmp.Compare(a.Host, b.Host), cmp.Compare(a.Port, b.Port))
 	}) {
@@ -53,7 +54,8 @@ func (p *Plan) Endpoints(members []*consumers.ModernMember) *Endpoints {
 
 // partitionsOf returns the partitions that tasks read, by topic.
 func (p *Plan) partitionsOf(tasks []fsm.TP) (active, standby map[string][]int32) {
-	active, standby = make(map[string][]int32), make(map[string][]int32)
+	active = make(map[string][]int32)
+	standby = make(map[string][]int32)
 	slices.SortFunc(tasks, fsm.TP.Compare)
 	for _, task := range tasks {
 		byTopic := standby

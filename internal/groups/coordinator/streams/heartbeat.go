@@ -48,7 +48,8 @@ func unsupportedReason(req *kmsg.StreamsGroupHeartbeatRequest) string {
 }
 
 func malformedReason(req *kmsg.StreamsGroupHeartbeatRequest) string {
-	joins, present := req.MemberEpoch == 0, 0
+	joins := req.MemberEpoch == 0
+	present := 0
 	for i, tasks := range [][]kmsg.TaskIDs{req.ActiveTasks, req.StandbyTasks, req.WarmupTasks} {
 		if joins && (tasks == nil || len(tasks) > 0) {
 			return [...]string{"Active", "Standby", "Warmup"}[i] + "Tasks must be empty when (re-)joining."
@@ -131,7 +132,9 @@ func (p *Plan) Response(h *Heartbeat, in ResponseInput) *kmsg.StreamsGroupHeartb
 		Status: []status{}}
 	if in.WithTasks {
 		a := p.toAssignment(m.Assigned)
-		resp.ActiveTasks, resp.StandbyTasks, resp.WarmupTasks = a.ActiveTasks, a.StandbyTasks, a.WarmupTasks
+		resp.ActiveTasks = a.ActiveTasks
+		resp.StandbyTasks = a.StandbyTasks
+		resp.WarmupTasks = a.WarmupTasks
 	}
 	if h.EndpointInformationEpoch != in.Endpoints.epoch {
 		resp.PartitionsByUserEndpoint = in.Endpoints.all

@@ -66,11 +66,13 @@ func (t *Topology) inHashMapOrder() (all []*subtopology) {
 	}
 	bucket := make(map[*subtopology]uint32)
 	for i := range t.subtopologies {
-		s, hash := &t.subtopologies[i], uint32(0)
+		s := &t.subtopologies[i]
+		hash := uint32(0)
 		for _, r := range s.SubtopologyID {
 			hash = 31*hash + uint32(r)
 		}
-		all, bucket[s] = append(all, s), (hash^hash>>16)%buckets
+		all = append(all, s)
+		bucket[s] = (hash ^ hash>>16) % buckets
 	}
 	slices.SortStableFunc(all, func(a, b *subtopology) int { return cmp.Compare(bucket[a], bucket[b]) })
 	return all
@@ -110,7 +112,8 @@ func (p planner) checkSourceTopics() {
 
 // deriveRepartitions gives a repartition topic as many partitions as the largest known input of its first writer.
 func (p planner) deriveRepartitions() {
-	largest, readers := make([]int32, len(p.ordered)), make(map[string][]int)
+	largest := make([]int32, len(p.ordered))
+	readers := make(map[string][]int)
 	derive := func(topic string, partitions int32) {
 		if p.derivedCounts[topic] == 0 && partitions > 0 {
 			p.derivedCounts[topic] = partitions
@@ -125,7 +128,8 @@ func (p planner) deriveRepartitions() {
 			largest[i] = max(largest[i], p.existingCount(name))
 		}
 		for _, t := range s.RepartitionSourceTopics {
-			readers[t.Topic], repartitions = append(readers[t.Topic], i), append(repartitions, t)
+			readers[t.Topic] = append(readers[t.Topic], i)
+			repartitions = append(repartitions, t)
 		}
 	}
 	for _, t := range repartitions {
@@ -136,7 +140,8 @@ func (p planner) deriveRepartitions() {
 		more = false
 		for i, s := range p.ordered {
 			if !done[i] && largest[i] > 0 {
-				done[i], more = true, true
+				done[i] = true
+				more = true
 				for _, name := range s.RepartitionSinkTopics {
 					derive(name, largest[i])
 				}
@@ -158,10 +163,12 @@ func (p planner) checkDerived(repartitions []kmsg.TopicInfo) {
 
 // copartition gives a join's repartition topics the partition count of the topics that they are joined with.
 func (p planner) copartition() {
-	fixed, fixedCounts := make(map[string]bool), make(map[int32]bool) // fixed has a key for every repartition topic
+	fixed := make(map[string]bool)
+	fixedCounts := make(map[int32]bool) // fixed has a key for every repartition topic
 	for _, s := range p.ordered {
 		for _, t := range s.RepartitionSourceTopics {
-			if fixed[t.Topic] = fixed[t.Topic] || t.NumPartitions != 0; t.NumPartitions != 0 {
+			fixed[t.Topic] = fixed[t.Topic] || t.NumPartitions != 0
+			if t.NumPartitions != 0 {
 				fixedCounts[p.partitions(t.Topic)] = true
 			}
 		}
@@ -192,12 +199,14 @@ func (p planner) enforceCopartitioning(names []string, fixed map[string]bool, fi
 			sources = append(sources, name)
 		}
 	}
-	counts, compared := make(map[int32]bool), sources // the topics must all have the same count
+	counts := make(map[int32]bool)
+	compared := sources // the topics must all have the same count
 	for _, name := range sources {
 		counts[p.partitions(name)] = true
 	}
 	if sources == nil && repartitions != nil { // as in Kafka, every fixed partition count in the topology must then agree
-		counts, compared = fixedCounts, repartitions
+		counts = fixedCounts
+		compared = repartitions
 	}
 	if len(counts) > 1 {
 		for i, name := range compared {
@@ -231,7 +240,8 @@ func (p planner) countTasks() {
 	for _, s := range p.ordered {
 		var all []input
 		for _, name := range slices.Compact(slices.Sorted(slices.Values(inputsOf(s)))) {
-			all, total = append(all, input{name, p.partitions(name)}), total+int(p.partitions(name))
+			all = append(all, input{name, p.partitions(name)})
+			total = total + int(p.partitions(name))
 		}
 		if all == nil {
 			p.TopologyError = invalidTopology("No source topics found for subtopology %.100s", s.SubtopologyID)
@@ -263,7 +273,9 @@ func (p planner) checkInternalTopics() {
 	}
 	var names []string
 	for _, name := range slices.Sorted(maps.Keys(internal)) {
-		switch actual, expected := p.existingCount(name), internal[name].NumPartitions; actual {
+		actual := p.existingCount(name)
+		expected := internal[name].NumPartitions
+		switch actual {
 		case 0:
 			names = append(names, name)
 		case expected:

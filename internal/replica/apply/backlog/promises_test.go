@@ -4,8 +4,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"lockstep/fsm/partlog"
 )
 
 func TestSlowBrokerIsPromisedFewerBatches(t *testing.T) {
@@ -13,7 +11,7 @@ func TestSlowBrokerIsPromisedFewerBatches(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var p Promises
 			add := func(offset int64) {
-				p.Add(&Item{Item: partlog.Item{Header: partlog.Header{Base: offset, Count: 1}}}, time.Now())
+				p.Add(&Item{Base: offset, Count: 1}, time.Now())
 			}
 			add(0)
 			time.Sleep(perBatch) //nolint:forbidigo // this advances the clock of synctest

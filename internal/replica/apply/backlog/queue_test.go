@@ -3,7 +3,6 @@ package backlog
 import (
 	"testing"
 
-	"lockstep/fsm/partlog"
 	"lockstep/internal/testkit/liveheap"
 )
 
@@ -14,7 +13,7 @@ func TestSmallestBatchesStayWithinTheGroupsMemory(t *testing.T) {
 			group, queues := new(GroupLoad), make([]Queue, lanes)
 			for i := 0; group.Memory() < limit; i++ {
 				entry := make([]byte, entryBytes)
-				it := Item{Item: partlog.Item{Batch: entry[entryBytes-batchBytes:]}}
+				it := Item{Batch: entry[entryBytes-batchBytes:]}
 				it.HoldIn(entryBytes, false)
 				queues[i%lanes].Group = group
 				queues[i%lanes].Push(it)

@@ -3,13 +3,11 @@ package backlog
 import (
 	"testing"
 	"time"
-
-	"lockstep/fsm/partlog"
 )
 
 func TestPledgesForbidAppends(t *testing.T) {
 	var p TruncationVotes
-	old, next := &Item{Item: partlog.Item{Header: partlog.Header{Base: 4, Count: 1}}}, &Item{Item: partlog.Item{Header: partlog.Header{Base: 5, Count: 1}}}
+	old, next := &Item{Base: 4, Count: 1}, &Item{Base: 5, Count: 1}
 	p.Add(2, 5, 30, false)
 	if p.Pause() || p.Forbid(old) || !p.Forbid(next) {
 		t.Error("a vote for a copy forbids the batch and later ones, and nothing else")

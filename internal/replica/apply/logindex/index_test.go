@@ -185,7 +185,7 @@ func TestMarker(t *testing.T) {
 }
 
 func FuzzRefs(f *testing.F) {
-	seed := Ref{Item: fsm.Item{Command: fsm.LogPosition{Index: 1}}, parts: make([]fsm.PartResult, 2)}
+	seed := Ref{Command: fsm.LogPosition{Index: 1}, parts: make([]fsm.PartResult, 2)}
 	f.Add(seed.appendTo(nil))
 	f.Fuzz(func(t *testing.T, block []byte) {
 		refs, _ := readRefs(block, tpA, 0)

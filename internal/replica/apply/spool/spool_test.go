@@ -240,7 +240,7 @@ func TestSaveGoesOnFromInsideADeletedFile(t *testing.T) {
 }
 
 func FuzzDecodeItem(f *testing.F) {
-	seed, _ := appendItem(nil, &backlog.Item{Item: partlog.Item{Header: partlog.Header{Count: 1}, Batch: make([]byte, 70)}})
+	seed, _ := appendItem(nil, &backlog.Item{Count: 1, Batch: make([]byte, 70)})
 	f.Add(seed[frameHeadBytes:])
 	f.Fuzz(func(t *testing.T, payload []byte) {
 		it, err := decodeItem(payload)

@@ -130,12 +130,12 @@ func importHelpers(name, text string) (string, error) {
 		return "", err
 	}
 
-	var imports string
+	var imports strings.Builder
 	for _, helper := range helpers {
 		if regexp.MustCompile(`\b` + path.Base(helper) + `\.[A-Z]`).MatchString(text) {
-			imports += fmt.Sprintf("; import %q", helper)
+			imports.WriteString(fmt.Sprintf("; import %q", helper))
 		}
 	}
 	end := fset.Position(file.Name.End()).Offset
-	return text[:end] + imports + text[end:], nil
+	return text[:end] + imports.String() + text[end:], nil
 }
