@@ -50,10 +50,10 @@ import (
 //	   every producer may use the second transaction protocol
 const FeatureLevel = 15
 
-// MinServingLevel is the feature level of the previous release, 1.4.0. A node serves no client and changes nothing but the
+// MinServingLevel is the feature level of the previous release, 1.5.0. A node serves no client and changes nothing but the
 // membership until the catalog has reached it. Lower levels occur while a new cluster starts, and in the stored logs and snapshots of
 // earlier releases, so only this package distinguishes them.
-const MinServingLevel = 13
+const MinServingLevel = 14
 
 // CertainLevel is the feature level from which a leader may mark batches as certain, and acknowledge them at their commit.
 const CertainLevel = 13

@@ -70,7 +70,7 @@ type Hello struct {
 	Catalog uint64 `json:"catalog,omitempty"`
 	// HasMajority says that the node has been in contact with a majority of its cluster recently.
 	HasMajority bool `json:"has_majority,omitempty"`
-	// FeatureLevel is the newest feature level that the node supports; checked by the Gate. Release 1.4.0 sends none.
+	// FeatureLevel is the newest feature level that the node supports; checked by the Gate.
 	FeatureLevel int `json:"feature_level,omitempty"`
 	// Handlers is how many calls of one connection the node handles at once; 0: defaultHandlers. The transport sets it.
 	Handlers int `json:"handlers,omitempty"`
@@ -207,16 +207,8 @@ func readResponse(r io.Reader) (response, error) {
 	}
 }
 
-// sentHello adds the flags that release 1.4.0 requires of a peer.
-type sentHello struct {
-	Hello
-	LargeResponses bool `json:"large_answers"`
-	RaftProgress   bool `json:"raft_progress"`
-	TimeoutNowTerm bool `json:"timeout_now_term"`
-}
-
 func encodeHello(h Hello) ([]byte, error) {
-	body, err := json.Marshal(sentHello{Hello: h, LargeResponses: true, RaftProgress: true, TimeoutNowTerm: true})
+	body, err := json.Marshal(h)
 	if err != nil {
 		return nil, fmt.Errorf("encode hello: %w", err)
 	}

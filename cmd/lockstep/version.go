@@ -10,7 +10,7 @@ import (
 
 // version is the one place that names the release. Packages and the image read it through deploy/package/version,
 // and make docs copies it into the chart. make VERSION=... overrides it by the linker.
-var version = "1.5.0"
+var version = "1.6.0"
 
 func versionCommand() *cobra.Command {
 	var output string

@@ -36,9 +36,6 @@ const (
 // ErrStalled is returned when a node stops sending in the middle of a digest.
 var ErrStalled = errors.New("the node sends nothing more")
 
-// errNoRoute is returned when a node does not know a path, as the previous release may not.
-var errNoRoute = errors.New("HTTP 404 Not Found")
-
 // ResponseError is a node's own error response to a request that it did not execute.
 type ResponseError struct {
 	Status int // of HTTP
@@ -212,9 +209,6 @@ func (c *Client) send(ctx context.Context, method, addr, path string, q url.Valu
 	}
 	if u.Scheme == "http" && resp.StatusCode == http.StatusBadRequest && bytes.Contains(text, []byte("HTTPS server")) { // net/http's text
 		return nil, ErrWantsTLS
-	}
-	if resp.StatusCode == http.StatusNotFound {
-		return nil, fmt.Errorf("%w: %s", errNoRoute, strings.TrimSpace(string(text)))
 	}
 	return nil, fmt.Errorf("HTTP %s: %s", resp.Status, strings.TrimSpace(string(text)))
 }

@@ -23,10 +23,10 @@ var (
 	errHost = errors.New("refused: the request names a host other than this node; ask by address (127.0.0.1) or as localhost")
 )
 
-// How to log in, for the text of a refusal. The commands of 1.4.0 send the token with few requests, whatever their flags.
+// How to log in, for the text of a refusal.
 const (
 	withToken = "the token in the node's admin.token_file: run the command with sudo on the node's machine, pass --token-file FILE, " +
-		"or set " + TokenVariable + " (with lockstep 1.5.0 or later); other programs send the header Authorization: Bearer TOKEN"
+		"or set " + TokenVariable + "; other programs send the header Authorization: Bearer TOKEN"
 	withCertificate = "a certificate from a CA in the node's admin.tls.ca_file: pass --admin-cert FILE and --admin-key FILE, " +
 		"or set " + CertVariable + " and " + KeyVariable
 )

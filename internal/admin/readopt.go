@@ -20,10 +20,7 @@ func (s *Server) readopt(ctx context.Context, q url.Values) (readopt.Result, err
 func (c *Client) Readopt(ctx context.Context, addr string, r readopt.Request) (*readopt.Result, error) {
 	q := url.Values{"topic": {r.Topic}, "accept_loss": {strconv.FormatBool(r.AcceptLoss)}, "discard": {strconv.FormatBool(r.Discard)}}
 	result, err := askLong[readopt.Result](ctx, c, addr, "/readopt", q)
-	switch {
-	case errors.Is(err, errNoRoute): // release 1.4.0 can only copy from peers
-		return &readopt.Result{HasPeers: true}, nil
-	case errors.Is(err, errCutShort):
+	if errors.Is(err, errCutShort) {
 		return nil, fmt.Errorf("%w; run the command again if lockstep status still reports the topic", err)
 	}
 	return result, err

@@ -243,7 +243,7 @@ func (a *Adopter) compareCopies(ctx context.Context, p *adoptPlan, topic uint64,
 	}
 	decided := p.excerpts.Merge(p.source)
 	contents, errs := peercall.AskAll(nodes, func(id int32) (*foreigntopics.Content, error) {
-		return a.brokers.scan(ctx, id, scanQuery{Name: p.request.Topic, Topic: topic, Gaps: true, Decided: decided,
+		return a.brokers.scan(ctx, id, scanQuery{Name: p.request.Topic, Topic: topic, Decided: decided,
 			AbortOpen: slices.Contains(abort, id), Senders: p.served, NoOffsets: id != p.source,
 			Ignored: id == p.source && a.asksForIgnored(p.request)})
 	})

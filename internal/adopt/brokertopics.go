@@ -70,8 +70,6 @@ type scanQuery struct {
 	Senders bool `json:"senders,omitempty"`
 	// NoOffsets: the requester takes the committed offsets from another broker.
 	NoOffsets bool `json:"no_offsets,omitempty"`
-	// Gaps is always set. Without it, release 1.4.0 refuses a topic with offset gaps.
-	Gaps bool `json:"gaps,omitempty"`
 	// Ignored asks for Content.Ignored.
 	Ignored bool `json:"ignored,omitempty"`
 	// Decided is what all brokers have stored of an earlier cluster's transactions.

@@ -285,9 +285,7 @@ func (a *Adopter) AdoptRestored(ctx context.Context, t Restored) error {
 	command.Factor = t.Factor
 	command.Adopted.Discard = a.unfinishedCopies(ctx, t.Name)
 	command.EpochOffset = t.EpochOffset
-	if a.node.FeatureLevel() >= fsm.FinalEndsLevel {
-		command.RestoredFrom = t.Point
-	}
+	command.RestoredFrom = t.Point
 	command.WasInUse = t.KafkaID != [16]byte{}
 	if t.Epochs != nil || command.WasInUse {
 		command.KnownAs = &fsm.KnownAs{ID: t.KafkaID, Epochs: t.Epochs}

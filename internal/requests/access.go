@@ -135,7 +135,7 @@ func (rq *Requests) forgetDeletedRules(ctx context.Context) error {
 	everywhere := rq.cfg.AccessEverywhere()
 	var upTo uint64
 	rq.node.Catalog().Read(func(g *fsm.Group) {
-		if g.Catalog.FeatureLevel >= fsm.ForgetRulesLevel && g.Catalog.Access.ExcessDeleted() >= forgetAtOnce {
+		if g.Catalog.Access.ExcessDeleted() >= forgetAtOnce {
 			upTo = g.Catalog.Access.Forgettable(everywhere)
 		}
 	})

@@ -17,11 +17,7 @@ func (c *Controller) closeTopic(ctx context.Context, index uint64, t *fsm.Catalo
 		return err
 	}
 
-	closed := fsm.TopicClosed{Topic: t.ID}
-	if c.node.FeatureLevel() >= fsm.FinalEndsLevel {
-		closed.Ends = ends
-	}
-	return c.submit(ctx, fsm.KindTopicClosed, closed)
+	return c.submit(ctx, fsm.KindTopicClosed, fsm.TopicClosed{Topic: t.ID, Ends: ends})
 }
 
 // noteEnds returns the log end offsets of the partitions that clients have seen. Only the first Close in a group returns them, so

@@ -118,7 +118,7 @@ func TestANewClusterStartsAtTheNewestLevelWithoutAMember(t *testing.T) {
 	})
 }
 
-// A cluster of a release before 1.4.0 is started with this release, and one member stays down. The others serve nothing and say
+// A cluster of a release before 1.5.0 is started with this release, and one member stays down. The others serve nothing and say
 // why, until they raise the level without that member. Higher levels wait for it.
 func TestOldClusterIsServedWithoutAMemberThatIsDown(t *testing.T) {
 	t.Parallel()
@@ -176,7 +176,7 @@ func TestFollowerRaisesTheLevelWithoutAMember(t *testing.T) {
 	})
 }
 
-// A member of a cluster before 1.4.0 is lost during the full stop. Once it is being replaced, it holds no level back.
+// A member of a cluster before 1.5.0 is lost during the full stop. Once it is being replaced, it holds no level back.
 func TestLostMemberOfAnOldClusterIsReplaced(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -191,7 +191,7 @@ func TestLostMemberOfAnOldClusterIsReplaced(t *testing.T) {
 	})
 }
 
-// Only one node of a cluster before 1.4.0 survives, and this release recovers it.
+// Only one node of a cluster before 1.5.0 survives, and this release recovers it.
 func TestOldClusterIsRecovered(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -213,7 +213,7 @@ func TestOldClusterIsRecovered(t *testing.T) {
 	})
 }
 
-// The first node of a cluster before 1.4.0 is upgraded alone. Its status must not advise a recovery, and names both ways forward.
+// The first node of a cluster before 1.5.0 is upgraded alone. Its status must not advise a recovery, and names both ways forward.
 func TestStatusBesideNodesBeforeThePreviousRelease(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -229,7 +229,7 @@ func TestStatusBesideNodesBeforeThePreviousRelease(t *testing.T) {
 		findings := one.Cluster.Status().Findings
 		first := findings[0]
 		if first.Kind != finding.OldRelease || !strings.Contains(first.What, `node 2 has version "1.3.0"`) ||
-			!strings.Contains(first.Next, "1.4.0 first") || !strings.Contains(first.Next, "stop all nodes") {
+			!strings.Contains(first.Next, "1.5.0 first") || !strings.Contains(first.Next, "stop all nodes") {
 			t.Errorf("the first finding is %+v", first)
 		}
 		if slices.ContainsFunc(findings, func(f finding.Finding) bool { return f.Kind == finding.NoMajority }) {

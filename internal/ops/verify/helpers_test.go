@@ -36,7 +36,7 @@ type fakeNode struct {
 	onAsk    func(n *fakeNode)
 
 	more     int32          // further partitions, which have the same log
-	streams  bool           // it does not know /digests, like a node of 1.4.0
+	streams  bool           // it fails every request to /digests
 	requests map[string]int // by path
 }
 

@@ -12,29 +12,12 @@ import (
 	"lockstep/transport"
 )
 
-// ofRelease makes a node's handshake that of a release which sends no feature level.
-func ofRelease(version string) testHooks {
+// ofRelease makes a node's handshake that of another release. Releases before 1.5.0 send no feature level.
+func ofRelease(version string, featureLevel int) testHooks {
 	return testHooks{hello: func(h *transport.Hello) {
 		h.Version = version
-		h.FeatureLevel = 0
+		h.FeatureLevel = featureLevel
 	}}
-}
-
-func TestWhichPeersAreNewEnough(t *testing.T) {
-	for _, c := range []struct {
-		peer transport.Hello
-		want bool
-	}{
-		{transport.Hello{Version: "dev"}, false}, // as before 1.0.0
-		{transport.Hello{Version: "1.3.0"}, false},
-		{transport.Hello{Version: "1.4.0"}, true},
-		{transport.Hello{Version: "0.0.0~custom", FeatureLevel: fsm.FeatureLevel}, true},
-		{transport.Hello{Version: "2.0.0", FeatureLevel: fsm.FeatureLevel + 1}, true},
-	} {
-		if got := supportsMinLevel(c.peer); got != c.want {
-			t.Errorf("%+v: %t", c.peer, got)
-		}
-	}
 }
 
 func TestPeerBeforeThePreviousReleaseIsRejected(t *testing.T) {
@@ -44,7 +27,7 @@ func TestPeerBeforeThePreviousReleaseIsRejected(t *testing.T) {
 		c.start(1, 2, 3)
 		c.waitReady()
 		c.stop(3)
-		c.startHooked(3, ofRelease("1.3.0"))
+		c.startHooked(3, ofRelease("1.4.0", 0))
 
 		c.eventually("node 1 lists node 3 as rejected", func() (bool, string) {
 			why := c.nodes[1].RejectedPeers()[3]
@@ -52,13 +35,13 @@ func TestPeerBeforeThePreviousReleaseIsRejected(t *testing.T) {
 		})
 		for _, call := range [][2]int32{{1, 3}, {3, 1}} {
 			_, err := c.nodes[call[0]].Call(c.ctx(), call[1], transport.MethodJoin, []byte("{}"))
-			if !isRefusal(err) || !strings.Contains(err.Error(), "upgrade every node to release 1.4.0 first, or stop all nodes") {
+			if !isRefusal(err) || !strings.Contains(err.Error(), "upgrade every node to release 1.5.0 first, or stop all nodes") {
 				t.Errorf("node %d calls node %d: %v", call[0], call[1], err)
 			}
 		}
 
 		c.stop(3)
-		c.startHooked(3, ofRelease("1.4.0"))
+		c.startHooked(3, ofRelease("1.5.0", fsm.MinServingLevel))
 		c.waitReady()
 		c.eventually("node 1 admits the upgraded node", func() (bool, string) {
 			why := c.nodes[1].RejectedPeers()[3]
@@ -81,11 +64,11 @@ func TestNoClusterIsFoundedBesideAPeerBeforeThePreviousRelease(t *testing.T) {
 			}
 		}
 
-		c.startHooked(3, ofRelease("1.3.0"))
+		c.startHooked(3, ofRelease("1.4.0", 0))
 		c.start(1, 2)
 		<-time.After(time.Minute)
 		for _, id := range []int32{1, 2} {
-			if n := c.nodes[id]; n.Member() || !strings.Contains(n.Problem().Text, `node 3 has version "1.3.0"`) {
+			if n := c.nodes[id]; n.Member() || !strings.Contains(n.Problem().Text, `node 3 has version "1.4.0"`) {
 				t.Errorf("node %d is a member: %t, and says %q", id, n.Member(), n.Problem().Text)
 			}
 		}

@@ -6,7 +6,7 @@ import (
 	"lockstep/fsm"
 )
 
-// StoppedAtLevel returns three stopped nodes whose catalog has a feature level below fsm.MinServingLevel, as a release before 1.4.0
+// StoppedAtLevel returns three stopped nodes whose catalog has a feature level below fsm.MinServingLevel, as a release before 1.5.0
 // leaves it. The nodes support every level when they are started again.
 func StoppedAtLevel(t *testing.T, level int, edit func(*Config)) *Rig {
 	t.Helper()

@@ -23,11 +23,10 @@ func TestReleaseCoversTheManual(t *testing.T) {
 		}
 		return all
 	}
-	releases := find("CHANGELOG.md", `.*`, `^## (.*)`)
 	needed := slices.Concat(
 		find("docs/applications/guarantees.md", `\n## Promised\n.*?\n## `, `^- (.*)`),
 		find("docs/start/install.md", `\n\| Way .*?\n\n`, `^\| \[(.*?)\]`),
-		releases[1:]) // the first is this release
+		find("docs/reference/older-releases.md", `.*`, `^## (.*)`))
 	var shown []string
 	for _, r := range releaseSteps {
 		shown = append(shown, r.shows...)
@@ -37,7 +36,6 @@ func TestReleaseCoversTheManual(t *testing.T) {
 			t.Errorf("no step of a release shows %q", need)
 		}
 	}
-	needed = append(needed, releases[0]) // a step may upgrade from it before the next release has a heading
 	for _, s := range shown {
 		if !slices.ContainsFunc(needed, func(need string) bool { return strings.HasPrefix(need, s) }) {
 			t.Errorf("a step shows %q, which the manual does not have", s)
