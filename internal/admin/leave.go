@@ -63,7 +63,7 @@ type KnownClient struct {
 var ErrHasClients = errors.New("the node may still have clients: stop them, and run lockstep leave --keep-this-broker of this release")
 
 // leave writes the committed offsets of consumer groups to every broker. The header is sent at once, so that the
-// client does not time out.
+// client does not time out. The code is therefore 200 even if a node fails, and the client must check each node's result.
 func (s *Server) leave(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	o := adopt.LeaveRequest{EndTransactions: q.Get("end_transactions") == "true", Backup: q.Get("backup") == "true"}
@@ -91,7 +91,8 @@ func respondLater(w http.ResponseWriter, result func() any) {
 	_ = json.NewEncoder(w).Encode(result())
 }
 
-// changeStage sends its response before the process may end.
+// changeStage closes, opens or stops a node for lockstep leave --keep-this-broker. The records are safe only in that command's order
+// of requests. The response is sent before the process may end.
 func (s *Server) changeStage(w http.ResponseWriter, r *http.Request) {
 	handleChange(s.setStage)(w, r)
 	_ = http.NewResponseController(w).Flush() // fails if the client is gone

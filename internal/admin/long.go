@@ -26,7 +26,8 @@ type longLine[T any] struct {
 	Error  string `json:"error,omitempty"`
 }
 
-// handleLong responds with keep-alive lines, and last with the result.
+// handleLong responds with keep-alive lines, and last with the result or the error. The header goes out first, so the code is 200
+// whatever the outcome. A client that gets no last line does not know the outcome.
 func handleLong[T any](do func(context.Context, url.Values) (T, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/x-ndjson")

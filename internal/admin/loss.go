@@ -20,7 +20,7 @@ func (s *Server) losses(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, s.cluster.Losses(r.Context()))
 }
 
-// acceptLoss accepts the loss of a partition's offsets [from, to).
+// acceptLoss irreversibly gives up a partition's offsets [from, to).
 func (s *Server) acceptLoss(ctx context.Context, q url.Values) ([]string, error) {
 	partition, err1 := number(q, "partition", 32)
 	from, err2 := number(q, "from", 64)

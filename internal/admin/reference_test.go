@@ -2,7 +2,7 @@ package admin
 
 import (
 	"cmp"
-	"net/netip"
+	"encoding"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -12,11 +12,15 @@ import (
 	"testing"
 	"time"
 
+	"lockstep/internal/admin/inventory"
 	"lockstep/internal/cluster/status"
-	"lockstep/internal/testkit/manualpage"
 )
 
-const referenceDir = "../../docs/reference/"
+const (
+	referenceDir  = "../../docs/reference/"
+	promisedFile  = "testdata/promised.txt"
+	withdrawnFile = "testdata/withdrawn.txt"
+)
 
 func fileText(t *testing.T, path string) string {
 	t.Helper()
@@ -33,24 +37,6 @@ func captured(pattern, text string) (all []string) {
 		all = append(all, m[1])
 	}
 	return all
-}
-
-func compareWithReference(t *testing.T, page string, documented, existing []string) {
-	t.Helper()
-	if len(existing) == 0 {
-		t.Fatal("nothing was found in the code")
-	}
-
-	for _, name := range existing {
-		if !slices.Contains(documented, name) {
-			t.Errorf("%s lacks %s", page, name)
-		}
-	}
-	for _, name := range documented {
-		if !slices.Contains(existing, name) {
-			t.Errorf("%s has %s, which does not exist; what the manual teaches must keep working", page, name)
-		}
-	}
 }
 
 // routesInSource returns the port's routes. A ServeMux does not list its patterns, so they are read from the source.
@@ -73,57 +59,144 @@ func routesInSource(t *testing.T) (routes []string) {
 	return routes
 }
 
-func TestEveryRouteIsDocumented(t *testing.T) {
-	t.Parallel()
-	const page = "admin-port.md"
-	compareWithReference(t, page, captured("(?m)^\\| `([^`]+)`", fileText(t, referenceDir+page)), routesInSource(t))
+// listedInterface returns the lines of a file in the form of existingInterface, without comments.
+func listedInterface(t *testing.T, path string) []string {
+	t.Helper()
+	return captured(`(?m)^([^#\n].*)$`, fileText(t, path))
 }
 
-func TestEveryStatusFieldIsDocumented(t *testing.T) {
-	t.Parallel()
-	documented := documentedFields(manualpage.Generated(t, statusJSONPage))
-	documented = append(documented, "problems", "warnings", "limits", "nodes[].coordinator_slots") // see omittedFields
-	compareWithReference(t, statusJSONPage, documented, jsonFields("", reflect.TypeFor[status.Cluster]()))
+// existingInterface returns a line for each route, such as "GET /status", and for each plain value in the JSON of the routes that
+// scripts read, such as "GET /status nodes[].id: number".
+func existingInterface(t *testing.T) []string {
+	t.Helper()
+	return slices.Concat(routesInSource(t),
+		fieldLines("GET /status", "", reflect.TypeFor[status.Cluster]()),
+		fieldLines("GET /topics", "", reflect.TypeFor[inventory.TopicList]()),
+		fieldLines("GET /topics?topic", "", reflect.TypeFor[inventory.TopicDetail]()),
+		fieldLines("GET /groups", "", reflect.TypeFor[inventory.GroupList]()),
+		fieldLines("GET /groups?group", "", reflect.TypeFor[inventory.GroupDetail]()),
+		fieldLines("GET /members", "[]", reflect.TypeFor[status.Member]()))
 }
 
-// documentedFields returns the paths in a page. A heading names an object, and each row below it names one of its fields.
-func documentedFields(page string) (all []string) {
-	object := ""
-	for line := range strings.Lines(page) {
-		_, name, _ := strings.Cut(line, "`")
-		name, _, _ = strings.Cut(name, "`")
-		switch {
-		case strings.HasPrefix(line, "##"):
-			object = name
-		case strings.HasPrefix(line, "| `"):
-			all = append(all, fieldPath(object, name))
+func TestPromisedRoutesAndFieldsKeepTheirNamesAndTypes(t *testing.T) {
+	t.Parallel()
+	existing := existingInterface(t)
+	for _, file := range []string{promisedFile, withdrawnFile} {
+		for _, line := range listedInterface(t, file) {
+			if !slices.Contains(existing, line) {
+				t.Errorf("%q of %s is gone or has another type: see Compatibility in CONTRIBUTING.md", line, file)
+			}
+		}
+	}
+}
+
+// Each row of the page's tables is a route, or a route with the fields of its response. Those of /status have their own page.
+func TestAdminPortPageListsWhatIsPromised(t *testing.T) {
+	t.Parallel()
+	var documented []string
+	for _, row := range captured("(?m)^\\| (`[A-Z]+ /.*)$", fileText(t, referenceDir+"admin-port.md")) {
+		documented = append(documented, documentedInRow(row)...)
+	}
+
+	var promised []string
+	for _, line := range listedInterface(t, promisedFile) {
+		if name, _, _ := strings.Cut(line, ":"); !strings.HasPrefix(name, "GET /status ") {
+			promised = append(promised, name)
+		}
+	}
+
+	slices.Sort(documented)
+	slices.Sort(promised)
+	if len(promised) == 0 || !slices.Equal(documented, promised) {
+		t.Errorf("admin-port.md lists\n%q\nbut %s lists\n%q", documented, promisedFile, promised)
+	}
+}
+
+// documentedInRow reads a row of the table of routes, which has three cells, or of the table of fields, which has two.
+func documentedInRow(row string) (all []string) {
+	names := captured("`([^`]+)`", row)
+	if strings.Count(row, "|") == 3 {
+		return names[:1]
+	}
+
+	route, _, _ := strings.Cut(names[0], "=")
+	for _, field := range names[1:] {
+		all = append(all, route+" "+field)
+	}
+	return all
+}
+
+func fieldLines(route, path string, typ reflect.Type) (all []string) {
+	for _, field := range jsonFields(path, typ) {
+		if field.object != nil {
+			all = append(all, fieldLines(route, field.path, field.object)...)
+		} else {
+			all = append(all, route+" "+field.path+": "+field.kind)
 		}
 	}
 	return all
 }
 
-func fieldPath(object, field string) string { return strings.TrimPrefix(object+"."+field, ".") }
+// jsonField is a field of a struct, as its JSON shows it.
+type jsonField struct {
+	name   string
+	path   string       // such as nodes[].broker.state
+	kind   string       // such as "list of numbers"
+	object reflect.Type // nil unless the field is an object or a list of objects
 
-// jsonFields returns the paths of the plain values in a type's JSON, such as nodes[].broker.state.
-func jsonFields(path string, typ reflect.Type) (all []string) {
+	owner  reflect.Type // the struct that declares the field
+	goName string
+}
+
+// jsonFields returns the fields of the object at a path, with those of its embedded structs.
+func jsonFields(path string, typ reflect.Type) (all []jsonField) {
+	if typ.Kind() == reflect.Pointer {
+		return jsonFields(path, typ.Elem())
+	}
+
+	for declared := range typ.Fields() {
+		name, _, _ := strings.Cut(declared.Tag.Get("json"), ",")
+		if declared.Anonymous && name == "" {
+			all = append(all, jsonFields(path, declared.Type)...)
+			continue
+		}
+		if !declared.IsExported() || name == "-" {
+			continue
+		}
+
+		field := jsonField{name: cmp.Or(name, declared.Name), kind: jsonType(declared.Type), owner: typ, goName: declared.Name}
+		field.path = strings.TrimPrefix(path+"."+field.name, ".")
+		switch field.kind {
+		case "object":
+			field.object = declared.Type
+		case "list of objects":
+			field.object = declared.Type.Elem()
+			field.path += "[]"
+		}
+		all = append(all, field)
+	}
+	return all
+}
+
+func jsonType(typ reflect.Type) string {
 	switch kind := typ.Kind(); {
 	case kind == reflect.Pointer:
-		return jsonFields(path, typ.Elem())
-	case kind == reflect.Slice || kind == reflect.Map:
-		return jsonFields(path+"[]", typ.Elem())
-	case kind != reflect.Struct || typ == reflect.TypeFor[time.Time]() || typ == reflect.TypeFor[netip.Addr]():
-		return []string{strings.TrimRight(path, "[]")}
-	}
-
-	for field := range typ.Fields() {
-		field := field
-		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
-		switch {
-		case field.Anonymous && name == "":
-			all = append(all, jsonFields(path, field.Type)...)
-		case field.IsExported() && name != "-":
-			all = append(all, jsonFields(fieldPath(path, cmp.Or(name, field.Name)), field.Type)...)
+		return jsonType(typ.Elem())
+	case kind == reflect.Slice:
+		return "list of " + jsonType(typ.Elem()) + "s"
+	case kind == reflect.Map:
+		if typ.Elem().Kind() == reflect.Slice {
+			return "map of lists of " + jsonType(typ.Elem().Elem()) + "s"
 		}
+		return "map of " + jsonType(typ.Elem()) + "s"
+	case typ == reflect.TypeFor[time.Time]():
+		return "time"
+	case kind == reflect.String || typ.Implements(reflect.TypeFor[encoding.TextMarshaler]()):
+		return "string"
+	case kind == reflect.Struct:
+		return "object"
+	case kind == reflect.Bool:
+		return "boolean"
 	}
-	return all
+	return "number"
 }

@@ -27,6 +27,7 @@ func (s *Server) handleSaved(mux *http.ServeMux) {
 	mux.HandleFunc("POST /saved/discard", s.needsBroker(handleLong(s.discardSaved)))
 }
 
+// produceSaved writes saved records to a topic. A topic that is or was compacted needs overwrite=true.
 func (s *Server) produceSaved(ctx context.Context, q url.Values) (saved.Result, error) {
 	return s.cfg.Saved.Produce(ctx, q.Get("topic"), cmp.Or(q.Get("to"), q.Get("topic")), q.Get("overwrite") == "true")
 }

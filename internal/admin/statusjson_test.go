@@ -2,7 +2,6 @@ package admin
 
 import (
 	"cmp"
-	"encoding"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -13,7 +12,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/testkit/manualpage"
@@ -21,110 +19,60 @@ import (
 
 const statusJSONPage = referenceDir + "status-json.md"
 
-// omittedFields are still sent, because the manual of 1.4.0 teaches them. The page leaves them out, so that a later release can
-// remove them.
-var omittedFields = []string{"Cluster.Problems", "Cluster.Warnings", "Cluster.Limits", "Node.Coordinators"}
-
-// The page is written from the comments of the fields of status.Cluster, and of the types in it. Only the first paragraph of a
-// comment is used, so notes for developers go into a second one.
+// The page has the fields of status.Cluster that promisedFile lists, and is written from their comments. Only the first paragraph of
+// a comment is used, so notes for developers go into a second one.
 func TestStatusJSONPage(t *testing.T) {
 	t.Parallel()
-	w := statusJSONWriter{t: t, packages: make(map[string]map[string]string)}
-	w.writeObject(jsonField{typ: reflect.TypeFor[status.Cluster](), meaning: "These fields describe the cluster as a whole."})
-
-	fields := documentedFields(w.page.String())
-	for _, field := range documentedFields(manualpage.Generated(t, statusJSONPage)) {
-		if !slices.Contains(fields, field) {
-			t.Errorf("%s is gone, but the manual teaches it; if CONTRIBUTING.md allows that, delete its row from the page", field)
-		}
-	}
-
-	if !t.Failed() {
-		manualpage.Check(t, statusJSONPage, w.page.String())
-	}
-}
-
-// jsonField is a field of the JSON.
-type jsonField struct {
-	name    string // for an object, its whole path
-	typ     reflect.Type
-	meaning string
+	w := statusJSONWriter{t: t, promised: listedInterface(t, promisedFile), packages: make(map[string]map[string]string)}
+	w.writeObject("", reflect.TypeFor[status.Cluster](), "These fields describe the cluster as a whole.")
+	manualpage.Check(t, statusJSONPage, w.page.String())
 }
 
 type statusJSONWriter struct {
 	t        *testing.T
+	promised []string
 	page     strings.Builder
 	packages map[string]map[string]string // comments, by import path and by Type.Field
 }
 
 // writeObject writes a table of an object's plain fields, and then a section for each object in it.
-func (w *statusJSONWriter) writeObject(object jsonField) {
-	title := "## Top level"
-	if strings.Contains(object.name, ".") {
-		title = "### `" + object.name + "`"
-	} else if object.name != "" {
-		title = "## `" + object.name + "`"
-	}
-	fmt.Fprintf(&w.page, "\n%s\n\n%s\n\n| Field | Type | Meaning |\n|---|---|---|\n", title, object.meaning)
-
+func (w *statusJSONWriter) writeObject(path string, typ reflect.Type, meaning string) {
+	var rows strings.Builder
 	var nested []jsonField
-	for _, field := range w.fields(object.typ) {
-		switch kind := jsonType(field.typ); kind {
-		case "object":
-			nested = append(nested, jsonField{fieldPath(object.name, field.name), field.typ, field.meaning})
-		case "list of objects":
-			nested = append(nested, jsonField{fieldPath(object.name, field.name) + "[]", field.typ.Elem(), field.meaning})
-		default:
-			fmt.Fprintf(&w.page, "| `%s` | %s | %s |\n", field.name, kind, field.meaning)
-		}
-	}
-
-	for _, inner := range nested {
-		w.writeObject(inner)
-	}
-}
-
-func (w *statusJSONWriter) fields(typ reflect.Type) (all []jsonField) {
-	if typ.Kind() == reflect.Pointer {
-		return w.fields(typ.Elem())
-	}
-
-	for field := range typ.Fields() {
-		field := field
-		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+	for _, field := range jsonFields(path, typ) {
 		switch {
-		case slices.Contains(omittedFields, typ.Name()+"."+field.Name):
-			continue
-		case field.Anonymous && name == "":
-			all = append(all, w.fields(field.Type)...)
-		case field.IsExported() && name != "-":
-			all = append(all, jsonField{cmp.Or(name, field.Name), field.Type, w.meaning(typ, field.Name)})
+		case !w.hasPromise(field):
+		case field.object != nil:
+			nested = append(nested, field)
+		default:
+			fmt.Fprintf(&rows, "| `%s` | %s | %s |\n", field.name, field.kind, w.meaning(field.owner, field.goName))
 		}
 	}
-	return all
+
+	if rows.Len() > 0 {
+		fmt.Fprintf(&w.page, "\n%s\n\n%s\n\n| Field | Type | Meaning |\n|---|---|---|\n%s", objectTitle(path), meaning, rows.String())
+	}
+	for _, field := range nested {
+		w.writeObject(field.path, field.object, w.meaning(field.owner, field.goName))
+	}
 }
 
-func jsonType(typ reflect.Type) string {
-	switch kind := typ.Kind(); {
-	case kind == reflect.Pointer:
-		return jsonType(typ.Elem())
-	case kind == reflect.Slice:
-		return "list of " + jsonType(typ.Elem()) + "s"
-	case kind == reflect.Map:
-		if typ.Elem().Kind() == reflect.Slice {
-			return "map of lists of " + jsonType(typ.Elem().Elem()) + "s"
-		}
-		return "map of " + jsonType(typ.Elem()) + "s"
-	case typ == reflect.TypeFor[time.Time]():
-		return "time"
-	case kind == reflect.String || typ.Implements(reflect.TypeFor[encoding.TextMarshaler]()):
-		return "string"
-	case kind == reflect.Struct:
-		return "object"
-	case kind == reflect.Bool:
-		return "boolean"
+// hasPromise reports whether a field is promised, or is an object with a promised field.
+func (w *statusJSONWriter) hasPromise(field jsonField) bool {
+	prefix := "GET /status " + field.path
+	return slices.ContainsFunc(w.promised, func(line string) bool {
+		return strings.HasPrefix(line, prefix+":") || strings.HasPrefix(line, prefix+".")
+	})
+}
+
+func objectTitle(path string) string {
+	switch {
+	case path == "":
+		return "## Top level"
+	case strings.Contains(path, "."):
+		return "### `" + path + "`"
 	}
-	return "number"
+	return "## `" + path + "`"
 }
 
 // meaning turns the comment "Alive is true if it runs." into "True if it runs."
