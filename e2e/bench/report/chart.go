@@ -26,6 +26,8 @@ const (
 // longestBar is the largest ratio that is drawn to scale. One outlier must not shrink the rest.
 const longestBar = 4
 
+var legend = fmt.Sprintf("dashed line: the native cluster; a broken bar is cut off at %d×", longestBar)
+
 // Chart draws each ratio to the native cluster as a bar.
 func (r *Run) Chart() string {
 	var rates, times []result
@@ -45,7 +47,7 @@ func (r *Run) Chart() string {
 	c.panel("Throughput relative to a native cluster: longer is better", rates)
 	c.panel("Time relative to a native cluster: shorter is better", times)
 	c.y += lineHeight
-	c.text(barsFrom, "", "dashed line: the native cluster")
+	c.text(barsFrom, "", legend)
 	height := c.y + 14
 	return fmt.Sprintf(`<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" viewBox="0 0 %[1]d %[2]d" role="img" font-family="sans-serif" font-size="13" fill="%s">
 <title>Lockstep's figures as multiples of a native cluster's</title>
@@ -80,7 +82,15 @@ func (c *chart) panel(title string, results []result) {
 		}
 		c.text(barsFrom-10, ` text-anchor="end"`, x.Short)
 		fmt.Fprintf(&c.body, "<rect x=\"%d\" y=\"%d\" width=\"%.0f\" height=\"16\" fill=\"%s\"/>\n", barsFrom, c.y-12, min(x.ratio*c.scale, barsWidth), colour)
+		if x.ratio > longestBar {
+			c.markCut()
+		}
 		c.text(chartWidth-14, ` text-anchor="end"`, ratio(x.ratio)+"×")
 	}
 	fmt.Fprintf(&c.body, "<path d=\"M%.0f %dV%d\" stroke=\"%s\" stroke-dasharray=\"3 3\"/>\n", barsFrom+c.scale, from, c.y+8, ink)
+}
+
+// markCut breaks the current line's bar near its end, by two slanted gaps.
+func (c *chart) markCut() {
+	fmt.Fprintf(&c.body, "<path class=\"cut\" d=\"M%d %dl8 -20m0 20l8 -20\" stroke=\"%s\" stroke-width=\"3\"/>\n", barsFrom+barsWidth-36, c.y+6, paper)
 }

@@ -141,6 +141,9 @@ func TestChart(t *testing.T) {
 			Width float64 `xml:"width,attr"`
 			Fill  string  `xml:"fill,attr"`
 		} `xml:"rect"`
+		Paths []struct {
+			Class string `xml:"class,attr"`
+		} `xml:"path"`
 	}
 	if err := xml.Unmarshal([]byte(example().Chart()), &svg); err != nil {
 		t.Fatal(err)
@@ -153,6 +156,15 @@ func TestChart(t *testing.T) {
 	// The last is cut off. More time is worse, more throughput better.
 	if !slices.Equal(widths, []float64{150, 80, 200, barsWidth}) || !slices.Equal(fills, []string{ahead, behind, behind, behind}) {
 		t.Errorf("bars of %v in %v", widths, fills)
+	}
+
+	var classes []string
+	for _, path := range svg.Paths {
+		classes = append(classes, path.Class)
+	}
+	// Each panel ends with its dashed line, which has no class.
+	if !slices.Equal(classes, []string{"", "cut", ""}) {
+		t.Errorf("the paths have the classes %q, but only the last bar is cut", classes)
 	}
 }
 
