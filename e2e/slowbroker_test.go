@@ -114,7 +114,7 @@ func TestSlowBroker(t *testing.T) {
 	for range 10 {
 		acks(1)
 	}
-	if now := status("still all", func(*harness.Status, bool) bool { return true }); len(c.LogLines("is slow: it lags")) > 0 {
+	if now := status("still all", func(*harness.Status, bool) bool { return true }); len(c.LogLines("was slow: it lagged")) > 0 {
 		t.Errorf("handed over while all were slow: terms %v, then %v", before.Terms(), now.Terms())
 	}
 	brakes[0].Store(false)

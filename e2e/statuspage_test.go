@@ -53,7 +53,7 @@ func TestStatusPage(t *testing.T) {
 	w.waitMatch("#elections", lossOfNode2)
 }
 
-const lossOfNode2 = `node 2 → node [13]:? (the process of node 2 is gone|no heartbeat from node 2)`
+const lossOfNode2 = `node 2 → node [13]:? (the process of node 2 was killed|no heartbeat from node 2)`
 
 // pageCluster starts a cluster, and a browser for its node 1.
 func pageCluster(t *testing.T, o harness.ClusterOpts) (*harness.Cluster, *statusPage) {
@@ -320,7 +320,7 @@ func (w *statusPage) narrow(name string) {
 	w.t.Helper()
 	w.screen(phoneWidth, true)
 	var wide []string
-	w.run(`return [...document.querySelectorAll("body *")].filter((e) => e.getBoundingClientRect().right > 391 && !e.closest("caption, pre *, article table *")).map((e) => e.tagName + " " + e.className)`, &wide)
+	w.run(`return [...document.querySelectorAll("body *")].filter((e) => e.getBoundingClientRect().right > 391 && !e.closest("caption, pre *")).map((e) => e.tagName + " " + e.className)`, &wide)
 	if len(wide) > 0 {
 		w.t.Errorf("wider than the screen: %v", wide)
 	}

@@ -52,7 +52,7 @@ func offlineStatus() status.Cluster {
 			{Group: 1},
 		},
 		LeaderChanges: []raftnode.LeaderChange{
-			{At: pageNow.Add(-3 * time.Second), Group: 0, From: 3, To: 2, Term: 8, Why: "the process of node 3 is gone: killed or crashed", Gap: 640 * time.Millisecond},
+			{At: pageNow.Add(-3 * time.Second), Group: 0, From: 3, To: 2, Term: 8, Why: "the process of node 3 was killed or had crashed", Gap: 640 * time.Millisecond},
 			{At: pageNow.Add(-time.Hour), Group: 0, To: 3, Term: 7, Why: "first leader seen since this node started"}},
 	}
 }
@@ -95,7 +95,7 @@ func TestStatusPageShowsEachState(t *testing.T) {
 		"group 0 ★ node 2 8", "▲ follower, far behind commit 1\u202f234\u202f567", "lag 560 12 s behind · 7.0 MiB", "✕ none", "unreachable", // groups
 		"42.5 % · 3.0 MiB/s · about 75 s left", "orders/4", "12\u202f200", "2.0 MiB", "no peer has it", // copies
 		"pay/2 node 1 ✕ quarantined 60 min ago checksum differs", "old node 1 ✕ rebuild: frozen", "no majority of copies", // trouble
-		"3 s ago group 0 node 3 → node 2 the process of node 3 is gone: killed or crashed 8 640 ms", // changes
+		"3 s ago group 0 node 3 → node 2 the process of node 3 was killed or had crashed 8 640 ms", // changes
 		"60 min ago group 0 node 3 first leader seen",
 		"Not ready 3 of 12 partitions", "Under-replicated 11 of 12 partitions", "Last backup 90 s ago",
 	} {

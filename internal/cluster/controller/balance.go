@@ -54,8 +54,8 @@ func (b *balancer) balanceLoop(ctx context.Context) {
 // transfer is a leadership transfer that a leader has decided on. The field to is 0 if no transfer is needed.
 type transfer struct {
 	to          int32
-	why         string
-	leaderUnfit bool // the node then backs off before it leads again
+	why         string // in the past tense, because the history of leader changes shows it later
+	leaderUnfit bool   // the node then backs off before it leads again
 }
 
 func planned(to int32, why string) transfer   { return transfer{to: to, why: why} }
@@ -121,27 +121,27 @@ func (b *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, hea
 	s := b.succession(g, announced, healthySince)
 	self := "node " + itoa(b.cfg.Self)
 	if b.stopping.Load() {
-		return planned(s.best(fitness.Leave), self+" stops")
+		return planned(s.best(fitness.Leave), self+" was stopping")
 	}
 	if b.leaving() {
-		return planned(s.best(fitness.Leave), self+" leaves the cluster")
+		return planned(s.best(fitness.Leave), self+" was leaving the cluster")
 	}
 	own := b.cfg.Broker()
 	mine := announced[b.cfg.Self]
 	if !own.Up && time.Since(own.Since) > b.cfg.UnreachableAfter {
-		return unplanned(s.best(fitness.Leave), "the broker of "+self+" is unreachable")
+		return unplanned(s.best(fitness.Leave), "the broker of "+self+" was unreachable")
 	}
 	if why := whyWithoutClients(self, mine); why != "" {
 		return planned(s.best(fitness.Leave), why)
 	}
 	if b.isDrained(b.cfg.Self) {
 		if to := s.best(fitness.Drain); to != 0 {
-			return planned(to, self+" is drained")
+			return planned(to, self+" was drained")
 		}
 	}
 	if mine != nil && mine.Clock.Wrong {
 		if to := s.best(fitness.RightClock); to != 0 {
-			return unplanned(to, "the clock of "+self+" is "+fitness.AheadOrBehind(mine.Clock.Off()))
+			return unplanned(to, "the clock of "+self+" was "+fitness.AheadOrBehind(mine.Clock.Off()))
 		}
 	}
 	if to := s.best(fitness.Faster); to != 0 {
@@ -149,15 +149,15 @@ func (b *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, hea
 	}
 	if own.Up && s.own.Incomplete > 0 {
 		if rep := &mine.Groups[g.ID]; rep.Table.Any(replicastate.Quarantined) {
-			return unplanned(s.best(fitness.MoreCompleteReplicas), self+" quarantines "+firstQuarantine(rep))
+			return unplanned(s.best(fitness.MoreCompleteReplicas), self+" had quarantined "+firstQuarantine(rep))
 		}
-		return planned(s.best(fitness.MoreCompleteReplicas), fmt.Sprintf("%s has no healthy replica of %d partitions of the Raft group", self, s.own.Incomplete))
+		return planned(s.best(fitness.MoreCompleteReplicas), fmt.Sprintf("%s had no healthy replica of %d partitions of the Raft group", self, s.own.Incomplete))
 	}
 	if place := b.node.Placements()[g.ID]; !place.Includes(b.cfg.Self) {
-		return planned(s.among(place.Includes).best(fitness.Move), self+" is leaving the Raft group")
+		return planned(s.among(place.Includes).best(fitness.Move), self+" was leaving the Raft group")
 	}
 	if to := b.betterConnected(g); to != 0 {
-		return unplanned(to, "node "+itoa(to)+" reaches more nodes than node "+itoa(b.cfg.Self))
+		return unplanned(to, "node "+itoa(to)+" reached more nodes than node "+itoa(b.cfg.Self))
 	}
 	preferred := b.preferredLeader(g)
 	delay := b.rebalanceDelay(g, l)
@@ -168,7 +168,7 @@ func (b *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, hea
 	if !ok || time.Since(since) < delay || s.among(func(id int32) bool { return id == preferred }).best(fitness.Preferred) == 0 {
 		return transfer{}
 	}
-	return planned(preferred, "node "+itoa(preferred)+" is the preferred leader and is healthy")
+	return planned(preferred, "node "+itoa(preferred)+" was the preferred leader and was healthy")
 }
 
 func firstQuarantine(rep *announce.GroupReport) string {
@@ -199,9 +199,9 @@ func whyWithoutClients(self string, mine *announce.Announcement) string {
 	switch {
 	case mine == nil:
 	case mine.Broker.MissingAuthorizer:
-		return "the broker of " + self + " has no authorizer"
+		return "the broker of " + self + " had no authorizer"
 	case mine.MissingAddress():
-		return self + " does not hold its floating address"
+		return self + " did not hold its floating address"
 	}
 	return ""
 }
@@ -210,11 +210,11 @@ func whyWithoutClients(self string, mine *announce.Announcement) string {
 func whySlow(self string, l fitness.Leader, mine *announce.Announcement) string {
 	switch {
 	case l.BrokerIsSlow() && l.Lag >= l.Commit:
-		return fmt.Sprintf("the broker of %s is slow: it lags by %.1f s", self, l.Lag.Seconds())
+		return fmt.Sprintf("the broker of %s was slow: it lagged by %.1f s", self, l.Lag.Seconds())
 	case mine.Sync != nil && mine.Sync.Slow:
-		return fmt.Sprintf("the disk of %s is slow: a write takes %s", self, mine.Sync.Usual())
+		return fmt.Sprintf("the disk of %s was slow: a write took %s", self, mine.Sync.Usual())
 	}
-	return fmt.Sprintf("%s is slow to reach a majority: a commit takes %s", self, l.Commit.Round(time.Millisecond))
+	return fmt.Sprintf("%s was slow to reach a majority: a commit took %s", self, l.Commit.Round(time.Millisecond))
 }
 
 func (b *balancer) leaving() bool {
@@ -247,7 +247,7 @@ func (b *balancer) TransferAllLeadership(ctx context.Context) {
 			b.log.Warn("no other node is healthy: the Raft group must elect a leader", "group", g.ID)
 			continue
 		}
-		due[g] = planned(to, "node "+itoa(b.cfg.Self)+" stops")
+		due[g] = planned(to, "node "+itoa(b.cfg.Self)+" was stopping")
 	}
 
 	b.runTransfers(ctx, due)

@@ -55,7 +55,7 @@ func TestASlowDiskLeadsOnlyAmongSlowOnes(t *testing.T) {
 		if changes := syncs(30*time.Second, 300, 1, 1); changes != 1 || catalogLeader(r) == 1 {
 			t.Fatalf("one is slow: %+v", two.Node.LeaderChanges())
 		}
-		if last := two.Node.LeaderChanges()[0]; !last.Unplanned || !strings.Contains(last.Why, "the disk of node 1 is slow") {
+		if last := two.Node.LeaderChanges()[0]; !last.Unplanned || !strings.Contains(last.Why, "the disk of node 1 was slow: a write took") {
 			t.Errorf("the change is %+v", last)
 		}
 		if s := two.Cluster.Status(); !s.Healthy || len(s.Shown()) != 1 || !shows(&s, finding.DiskSlow) {

@@ -33,7 +33,7 @@ func (b *balancer) witnessTransferLoop(ctx context.Context, g *raftnode.Group) {
 			continue
 		}
 		if to := successor(g.ID, b.node.WithBroker(g.Voters()), b.node.Remaining(g.Voters()), b.isDrained, b.view.Announcements()); to != 0 {
-			err := b.runTransfer(ctx, g, planned(to, "node "+itoa(b.cfg.Self)+" is a witness"))
+			err := b.runTransfer(ctx, g, planned(to, "node "+itoa(b.cfg.Self)+" was a witness"))
 			if err != nil && warned != l && ctx.Err() == nil {
 				warned = l
 				b.log.Warn("the witness has not transferred its leadership yet, and keeps trying", "group", g.ID, "to", to, "error", err)

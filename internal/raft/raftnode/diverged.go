@@ -245,7 +245,7 @@ func (g *Group) transferToAny(ctx context.Context) {
 	for range watch.Polls(ctx, transferAgain) {
 		if others := Without(g.Voters(), g.n.cfg.NodeID); len(others) > 0 {
 			to := others[rand.IntN(len(others))]
-			if err := g.TransferUnplanned(ctx, to, "its replicated state has diverged"); err != nil {
+			if err := g.TransferUnplanned(ctx, to, "its replicated state had diverged"); err != nil {
 				g.log.Debug("a suspended leader has not transferred its leadership yet", "to", to, "error", err)
 			}
 		}

@@ -133,7 +133,7 @@ func (g *Group) changeReason(first bool, old, leader int32, gap time.Duration) (
 	case old == leader:
 		return fmt.Sprintf("node %d lost its majority and won again", leader), false
 	case recent(g.n.DiedAt(old)):
-		return fmt.Sprintf("the process of node %d is gone: killed or crashed", old), true
+		return fmt.Sprintf("the process of node %d was killed or had crashed", old), true
 	default:
 		return fmt.Sprintf("no heartbeat from node %d within the election timeout", old), true
 	}
