@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 	"sync/atomic"
+	"testing"
 	"time"
 
 	"lockstep/e2e/harness"
@@ -21,6 +23,39 @@ const (
 
 	neutralTitle = "orders-prod · Lockstep"
 )
+
+// The links of the charts have a fragment, and a browser does not reload a page for an address that differs only in its fragment.
+func TestStatusPageWithoutJavaScriptNoticesAnOutage(t *testing.T) {
+	c, w := pageCluster(t, harness.ClusterOpts{})
+	c.WaitHealthy()
+	w.visit("")
+	w.waitText(".ranges", "5 min")
+	var address string
+	w.run(`return [...document.querySelectorAll(".ranges a")].find((a) => a.textContent === "5 min").href`, &address)
+
+	w.cdp("Emulation.setScriptExecutionDisabled", map[string]any{"value": true}, nil)
+	w.open(address)
+	w.waitTitle("Healthy")
+
+	w.kill(c.Node(2))
+	w.kill(c.Node(3))
+	w.waitTitle("Clients are not served")
+}
+
+// waitTitle runs no script in the page.
+func (w *statusPage) waitTitle(verdict string) {
+	w.t.Helper()
+	harness.WaitFor(w.t, "the verdict "+verdict, noticeWithin, func(ctx context.Context) error {
+		var title string
+		if err := w.call(ctx, http.MethodGet, w.session+"/title", nil, &title); err != nil {
+			return err
+		}
+		if !strings.HasPrefix(title, verdict) {
+			return fmt.Errorf("the tab says %q", title)
+		}
+		return nil
+	})
+}
 
 // standIn lets the reverse proxy respond with a page of its own.
 type standIn struct {

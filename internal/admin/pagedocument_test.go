@@ -56,3 +56,11 @@ func TestPageOfAMissingTopicLinksToItsRunbook(t *testing.T) {
 		t.Errorf("the page says: %s", visible(body))
 	}
 }
+
+// Raft's own entries are committed but never applied, so the commit index can be ahead of a broker that has no lag.
+func TestRaftViewExplainsTheLagByTheAppliedIndex(t *testing.T) {
+	st := offlineStatus()
+	st.Groups = []status.Group{{Members: []status.Replica{{Node: 1, Role: "candidate", Commit: 31, Applied: 23, Broker: 23}}}}
+	wantText(t, renderedView(t, newPage(st, pageNow), "view="+viewRaft),
+		"broker trails the highest applied index of any node", "commit 31 · applied 23 broker 23 · lag 0")
+}
