@@ -41,7 +41,7 @@ func TestStatusPageKeepsTheFocusOnItsGroup(t *testing.T) {
 }
 
 // brokenNames returns the words of inline code that span two lines. A name that is longer than a phone's line may break after a
-// dash, and outside a table anywhere.
+// dash, and anywhere unless it is in a table's column.
 const brokenNames = `const broken = [];
 	for (const code of document.querySelectorAll("article :not(pre) > code")) {
 		const texts = document.createTreeWalker(code, NodeFilter.SHOW_TEXT);
@@ -51,7 +51,7 @@ const brokenNames = `const broken = [];
 				range.setStart(texts.currentNode, word.index);
 				range.setEnd(texts.currentNode, word.index + word[0].length);
 				const lines = new Set([...range.getClientRects()].map((box) => box.top)).size;
-				const tooLong = /\S{33}/.test(code.textContent) && (!code.closest("table") || word[0].includes("-"));
+				const tooLong = /\S{33}/.test(code.textContent) && (!code.closest("table") || innerWidth <= 640 || word[0].includes("-"));
 				if (lines > 1 && !tooLong) broken.push(word[0]);
 			}
 		}
@@ -66,7 +66,7 @@ func TestManualKeepsNamesWhole(t *testing.T) {
 		t.Fatalf("the reference has the pages %q: %v", pages, err)
 	}
 
-	for _, page := range pages {
+	for _, page := range append(pages, "cli/lockstep_restore.md") {
 		w.visit("docs/" + page)
 		for _, width := range []int{phoneWidth, desktopWidth} {
 			w.screen(width, false)

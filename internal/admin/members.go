@@ -33,12 +33,14 @@ const (
 // errBadRequest is returned when a request's parameters are wrong.
 var errBadRequest = errors.New("bad request")
 
-// acceptedResponse is the response to an accepted request.
+// acceptedResponse is the response to an accepted request. The change may still be in progress.
 type acceptedResponse struct {
 	Accepted bool     `json:"ordered"`
 	Warnings []string `json:"warnings,omitempty"` // for the operator
 }
 
+// handleChange responds with 409 if the cluster refused the change or did not finish it. After a timeout, the change may still take
+// effect.
 func handleChange(do func(context.Context, url.Values) (warnings []string, err error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		switch warnings, err := do(r.Context(), r.URL.Query()); {

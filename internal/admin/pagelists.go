@@ -88,7 +88,7 @@ func (p *page) highlights() g.Node {
 
 // subject is the heading of one topic or group.
 func subject(kind, name string) g.Node {
-	return h.H2(h.ID("subject"), h.Class("subject"), span("sub", kind), g.Text(shownName(name)))
+	return h.H2(h.ID("subject"), h.Class("subject"), span("sub", kind), span("name", shownName(name)))
 }
 
 func notListed(name string, err error, more ...g.Node) g.Node {

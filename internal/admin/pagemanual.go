@@ -19,6 +19,10 @@ const manualRoute = "docs/"
 // manualPage serves the manual of this build. It is public, so it needs no token.
 func (s *Server) manualPage(w http.ResponseWriter, r *http.Request) {
 	name := cmp.Or(r.PathValue("page"), manual.Index)
+	if picture, mediaType, found := manual.Picture(name); found {
+		writeUnderPolicy(w, http.StatusOK, mediaType, picture)
+		return
+	}
 	p, err := manual.Render(name)
 
 	// Links are relative, because a reverse proxy may serve the port below a path.

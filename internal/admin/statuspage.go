@@ -26,7 +26,7 @@ var pageJS string
 // pagePolicy allows the page's own script and style, by their hashes, and requests to this node. The page loads nothing else
 // and cannot be framed.
 var pagePolicy = "default-src 'none'; script-src '" + cspHash(pageJS) + "'; style-src '" + cspHash(pageCSS) +
-	"'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'self'; frame-ancestors 'none'"
+	"'; connect-src 'self'; img-src 'self' data:; base-uri 'none'; form-action 'self'; frame-ancestors 'none'"
 
 func cspHash(s string) string {
 	sum := sha256.Sum256([]byte(s))
@@ -59,12 +59,16 @@ func (s *Server) writeDocument(w http.ResponseWriter, code int, document g.Node)
 		return
 	}
 
+	writeUnderPolicy(w, code, "text/html; charset=utf-8", body.Bytes())
+}
+
+func writeUnderPolicy(w http.ResponseWriter, code int, mediaType string, body []byte) {
 	h := w.Header()
-	h.Set("Content-Type", "text/html; charset=utf-8")
+	h.Set("Content-Type", mediaType)
 	h.Set("Content-Security-Policy", pagePolicy)
 	h.Set("Cache-Control", "no-store")
 	h.Set("Referrer-Policy", "no-referrer")
 	h.Set("X-Content-Type-Options", "nosniff")
 	w.WriteHeader(code)
-	_, _ = w.Write(body.Bytes()) // fails if the client is gone
+	_, _ = w.Write(body) // fails if the client is gone
 }

@@ -3,7 +3,6 @@
 package manual
 
 import (
-	"encoding/base64"
 	"fmt"
 	"io/fs"
 	"net/url"
@@ -30,7 +29,7 @@ const longPage = 5000
 // Page is one rendered page.
 type Page struct {
 	Title string
-	// HTML has no script and no style, and loads nothing: pictures are part of it.
+	// HTML has no script and no style, and loads only the manual's own pictures.
 	HTML string
 }
 
@@ -57,50 +56,23 @@ func render(files fs.FS, name string) (Page, error) {
 	markdown := goldmark.New(
 		// By default a column is aligned by a style attribute, which the content security policy forbids.
 		goldmark.WithExtensions(extension.NewTable(extension.WithTableCellAlignMethod(extension.TableCellAlignAttribute))),
-		// The safe mode drops SVG pictures. All input is part of the binary.
+		// The safe mode would drop text that looks like HTML, and no test could notice it. All input is part of the binary.
 		goldmark.WithRendererOptions(html.WithUnsafe()))
 	tree := markdown.Parser().Parse(text.NewReader(source))
 
 	title, sections := addAnchors(tree, source)
 	unlinkMissing(tree, files, path.Dir(name))
-	if err := inlinePictures(tree, files, path.Dir(name)); err != nil {
-		return Page{}, err
-	}
+	linkPictures(tree)
+	labelCells(tree, source)
 
 	var out strings.Builder
 	err = markdown.Renderer().Render(&out, source, tree)
-	page := Page{Title: title, HTML: keepWordsWhole(out.String())}
+	page := Page{Title: title, HTML: keepWordsWhole(listFlags(out.String()))}
 	if len(source) >= longPage && len(sections) > 1 {
 		contents := `<ul class="contents" aria-label="Contents">` + strings.Join(sections, "") + "</ul>"
 		page.HTML = strings.Replace(page.HTML, "</h1>", "</h1>"+contents, 1)
 	}
 	return page, err
-}
-
-var (
-	codeElement  = regexp.MustCompile(`(<pre>)?<code>[^<]*</code>`)
-	wordWithDash = regexp.MustCompile(`[^\s<>]*-[^\s<>]*`)
-)
-
-// phoneLine is how many characters of code fit on one line of a narrow screen.
-const phoneLine = 32
-
-// keepWordsWhole stops a browser from breaking inline code such as --unit after a dash. CSS alone can only forbid all breaks, also
-// those between the words of a long command.
-func keepWordsWhole(page string) string {
-	keep := func(word string) string {
-		if len(word) > phoneLine {
-			return word
-		}
-		return `<span class="nowrap">` + word + "</span>"
-	}
-
-	return codeElement.ReplaceAllStringFunc(page, func(code string) string {
-		if strings.HasPrefix(code, "<pre>") {
-			return code
-		}
-		return wordWithDash.ReplaceAllStringFunc(code, keep)
-	})
 }
 
 // find returns the nodes of one type, in the order of the text.
@@ -114,6 +86,15 @@ func find[N ast.Node](parent ast.Node) (all []N) {
 	return all
 }
 
+// plainText returns the text below a node, without its markup.
+func plainText(node ast.Node, source []byte) string {
+	var words strings.Builder
+	for _, t := range find[*ast.Text](node) {
+		words.Write(t.Value(source))
+	}
+	return words.String()
+}
+
 var notInAnchor = regexp.MustCompile(`[^\w -]`)
 
 // addAnchors gives headings the ids that GitHub gives them, because the manual's links use those. It returns the first heading,
@@ -121,12 +102,8 @@ var notInAnchor = regexp.MustCompile(`[^\w -]`)
 func addAnchors(tree ast.Node, source []byte) (title string, sections []string) {
 	seen := make(map[string]int)
 	for i, heading := range find[*ast.Heading](tree) {
-		var words strings.Builder
-		for _, t := range find[*ast.Text](heading) {
-			words.Write(t.Value(source))
-		}
-
-		anchor := strings.ReplaceAll(notInAnchor.ReplaceAllString(strings.ToLower(words.String()), ""), " ", "-")
+		words := plainText(heading, source)
+		anchor := strings.ReplaceAll(notInAnchor.ReplaceAllString(strings.ToLower(words), ""), " ", "-")
 		id := anchor
 		if n := seen[anchor]; n > 0 {
 			id = fmt.Sprintf("%s-%d", anchor, n)
@@ -135,10 +112,10 @@ func addAnchors(tree ast.Node, source []byte) (title string, sections []string) 
 		heading.SetAttributeString("id", []byte(id))
 
 		if i == 0 {
-			title = words.String()
+			title = words
 			continue
 		}
-		label := util.EscapeHTML([]byte(words.String()))
+		label := util.EscapeHTML([]byte(words))
 		sections = append(sections, fmt.Sprintf(`<li class="level%d"><a href="#%s">%s</a></li>`, heading.Level, id, label))
 	}
 	return title, sections
@@ -163,15 +140,12 @@ func unlinkMissing(tree ast.Node, files fs.FS, dir string) {
 
 var pictureTypes = map[string]string{".png": "image/png", ".svg": "image/svg+xml"}
 
-// inlinePictures makes pictures data URLs, the only ones that the content security policy allows.
-func inlinePictures(tree ast.Node, files fs.FS, dir string) error {
-	for _, picture := range find[*ast.Image](tree) {
-		name := path.Join(dir, string(picture.Destination))
-		data, err := fs.ReadFile(files, name)
-		if err != nil {
-			return fmt.Errorf("read a picture: %w", err)
-		}
-		picture.Destination = []byte("data:" + pictureTypes[path.Ext(name)] + ";base64," + base64.StdEncoding.EncodeToString(data))
+// Picture returns the picture with that path below docs/, and its media type.
+func Picture(name string) (data []byte, mediaType string, found bool) {
+	mediaType, found = pictureTypes[path.Ext(name)]
+	if !found {
+		return nil, "", false
 	}
-	return nil
+	data, err := fs.ReadFile(docs.Files, name)
+	return data, mediaType, err == nil
 }

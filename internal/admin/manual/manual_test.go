@@ -12,9 +12,10 @@ import (
 )
 
 var (
-	localLink = regexp.MustCompile(`<a href="([^":#]*)#?([^":]*)"`)
-	ownTag    = regexp.MustCompile(`<!--|<span class="nowrap">|</span>|</?(h\d|p|a|em|strong|code|pre|[ou]l|li|table|thead|tbody|t[rhd]|img|br|hr|blockquote)[ >]`)
-	picture   = regexp.MustCompile(`<img src="([^,"]*)`)
+	localLink     = regexp.MustCompile(`<a href="([^":#]*)#?([^":]*)"`)
+	ownTag        = regexp.MustCompile(`<!--|<span class="nowrap">|</span>|</?(h\d|p|a|em|strong|code|pre|[oud]l|li|d[td]|table|thead|tbody|t[rhd]|img|br|hr|blockquote)[ >]`)
+	unlistedFlags = regexp.MustCompile(`>Options[^<]*</h3>\s*<pre>`)
+	picture       = regexp.MustCompile(`<a href="([^"]*)" title="[^"]*"><img src="([^"]*)"`)
 )
 
 // The pages are listed from the disk, so that one which is not embedded fails too.
@@ -41,8 +42,11 @@ func TestEveryPageRendersWithWorkingLinks(t *testing.T) {
 		if _, tag, found := strings.Cut(ownTag.ReplaceAllString(html, ""), "<"); found {
 			t.Errorf("%s has HTML of its own, <%.20s: put it into backticks", name, tag)
 		}
+		if strings.HasPrefix(name, "cli/") && unlistedFlags.MatchString(html) {
+			t.Errorf("%s shows its flags as a block of code", name)
+		}
 
-		for _, m := range localLink.FindAllStringSubmatch(html, -1) {
+		for _, m := range localLink.FindAllStringSubmatch(picture.ReplaceAllString(html, ""), -1) {
 			target := name
 			if m[1] != "" {
 				target = path.Join(path.Dir(name), m[1])
@@ -54,8 +58,8 @@ func TestEveryPageRendersWithWorkingLinks(t *testing.T) {
 		}
 
 		for _, m := range picture.FindAllStringSubmatch(html, -1) {
-			if !strings.HasPrefix(m[1], "data:image/") {
-				t.Errorf("%s has a picture from %q", name, m[1])
+			if _, _, found := Picture(path.Join(path.Dir(name), m[2])); !found || m[1] != m[2] {
+				t.Errorf("%s has the picture %q with a link to %q, and found is %t", name, m[2], m[1], found)
 			}
 			pictures++
 		}
@@ -75,7 +79,7 @@ func TestRender(t *testing.T) {
 		t.Fatalf("%+v, %v", p, err)
 	}
 	for _, want := range []string{`id="set-data_dir-now"`, `id="steps"`, `id="steps-1"`, `href="../b.md#x"`,
-		"<p>the <em>change</em>log (CHANGELOG.md in the source tree), ", `href="https://kafka.example/"`, `<td align="right">`} {
+		"<p>the <em>change</em>log (CHANGELOG.md in the source tree), ", `href="https://kafka.example/"`, `<td align="right" data-label="n">`} {
 		if !strings.Contains(p.HTML, want) {
 			t.Errorf("no %s in %s", want, p.HTML)
 		}
@@ -90,6 +94,18 @@ func TestWordsWithDashesStayOnOneLine(t *testing.T) {
 	p, err := render(files, "a.md")
 	if err != nil || !strings.Contains(p.HTML, want+long+"</code> a-b") || !strings.Contains(p.HTML, "<pre><code>ls -l\n") {
 		t.Errorf("%s, %v", p.HTML, err)
+	}
+}
+
+func TestFlagsBecomeAList(t *testing.T) {
+	const flags = "```\n      --at string   a <time>\n  -y, --yes         as for --at, in a--b\n```\n"
+	files := fstest.MapFS{"a.md": {Data: []byte("# A\n" + flags + "```\n  --at 90m   first\nlockstep restore\n```\n")}}
+
+	const want = `<dl class="flags"><dt><code>--at string</code></dt><dd>a &lt;time&gt;</dd>` + "\n" +
+		`<dt><code>-y, --yes</code></dt><dd>as for <code>--at</code>, in a--b</dd>` + "\n</dl>\n<pre><code>  --at 90m"
+	p, err := render(files, "a.md")
+	if got := strings.NewReplacer(`<span class="nowrap">`, "", "</span>", "").Replace(p.HTML); err != nil || !strings.Contains(got, want) {
+		t.Errorf("%s, %v", got, err)
 	}
 }
 
