@@ -19,8 +19,11 @@ type digest = [sha256.Size]byte
 type code struct {
 	digest   digest
 	names    []string // the identifiers that it uses
-	literals string   // its string literals, which show what files it may read
+	literals []string // its string literals, which show what files it may read, and what output it may search for
 }
+
+// reportCall matches the functions by which a test reports. Their first argument names no input, and searches no output.
+var reportCall = regexp.MustCompile(`^(Error|Fatal|Log|Skip)f?$`)
 
 // scanCode keeps the comments that are directives, because they change what is built.
 func scanCode(source []byte) code {
@@ -28,20 +31,23 @@ func scanCode(source []byte) code {
 	s.Init(token.NewFileSet().AddFile("", -1, len(source)), source, nil, scanner.ScanComments)
 
 	var c code
-	var tokens, literals strings.Builder
+	var tokens strings.Builder
+	caller := "" // the name just before the token
 	for {
 		_, kind, text := s.Scan()
 		switch {
 		case kind == token.EOF:
 			c.digest = sha256.Sum256([]byte(tokens.String()))
-			c.literals = literals.String()
 			return c
 		case kind == token.COMMENT && !strings.HasPrefix(text, "//go:"):
 			continue
 		case kind == token.IDENT:
 			c.names = append(c.names, text)
-		case kind == token.STRING:
-			literals.WriteString(text)
+		case kind == token.STRING && !reportCall.MatchString(caller):
+			c.literals = append(c.literals, unquote(text))
+		}
+		if kind != token.LPAREN {
+			caller = text
 		}
 		tokens.WriteString(kind.String() + " " + text + "\x00")
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -27,7 +28,9 @@ type sources struct {
 type sourceFile struct {
 	name         string
 	verbatim     digest        // of the mode and the bytes
-	code         digest        // for Go, without comments; otherwise the same as verbatim
+	code         digest        // for Go, without comments and messages; for a page, of its outline; otherwise the same as verbatim
+	messages     [][]string    // the parts of each message that code leaves out
+	phrases      []string      // by which the file may search messages
 	e2e          bool          // a test behind the build tag
 	declarations []declaration // of such a test
 }
@@ -76,15 +79,47 @@ func readEntry(name string) (fs.FileMode, []byte, error) {
 
 func parseFile(name string, text []byte, verbatim digest) *sourceFile {
 	f := &sourceFile{name: name, verbatim: verbatim, code: verbatim}
-	if !strings.HasSuffix(name, ".go") || isTestData(name) {
-		return f
-	}
-	f.code = scanCode(text).digest
-	header, _, _ := strings.Cut(string(text), "\nfunc ")
-	if f.e2e = isTest(name) && e2eTag.MatchString(header); isTest(name) && strings.HasPrefix(name, "e2e/") {
-		f.declarations = declarationsOf(text)
+	switch {
+	case isTestData(name) && !isScript(name, text):
+	case strings.HasSuffix(name, ".go"):
+		f.parseGo(text)
+	case strings.HasSuffix(name, ".md"):
+		outline := outlineOf(string(text))
+		f.code = sha256.Sum256([]byte(outline))
+		if pageOfCommands.MatchString(name) {
+			f.phrases = phrasesOf([]string{outline})
+		}
+	case isScript(name, text):
+		f.phrases = phrasesOf(textsOfScript(string(text)))
 	}
 	return f
+}
+
+func (f *sourceFile) parseGo(text []byte) {
+	header, _, _ := strings.Cut(string(text), "\nfunc ")
+	f.e2e = isTest(f.name) && e2eTag.MatchString(header)
+	if isTest(f.name) && strings.HasPrefix(f.name, "e2e/") {
+		f.declarations = declarationsOf(text)
+	}
+
+	whole := scanCode(text)
+	f.code = whole.digest
+	switch {
+	case isTest(f.name), strings.HasPrefix(f.name, "e2e/"), strings.HasPrefix(f.name, "internal/testkit/"):
+		f.phrases = phrasesOf(whole.literals)
+	case strings.HasPrefix(f.name, "fsm/"): // its texts can become part of the replicated state
+	default:
+		rest, messages := cutMessages(text)
+		f.code = scanCode(rest).digest
+		for _, message := range messages {
+			f.messages = append(f.messages, partsOf(message))
+		}
+		f.phrases = phrasesOf(searchedTexts(text))
+	}
+}
+
+func isScript(name string, text []byte) bool {
+	return bytes.HasPrefix(text, []byte("#!")) || slices.Contains([]string{".bash", ".sh", ".mk"}, path.Ext(name))
 }
 
 func isTest(name string) bool     { return strings.HasSuffix(name, "_test.go") }
@@ -99,17 +134,30 @@ func (s *sources) fingerprint(of step) (string, error) {
 
 	sum := sha256.New()
 	fmt.Fprintln(sum, runtime.Version(), of.command)
+	quoted := quotes{}
+	quoted.add(phrasesOf(textsOfScript(of.command)))
 	for _, run := range scope.runs {
 		for _, d := range reachable(s.declarationsIn(run.folder), run.selected) {
 			sum.Write(d.digest[:])
-			scope.noteLiterals(d.literals)
+			scope.noteLiterals(strings.Join(d.literals, " "))
+			quoted.add(phrasesOf(d.literals))
 		}
 	}
-	for _, f := range s.files {
-		if scope.verbatim {
+
+	included := slices.DeleteFunc(slices.Clone(s.files), func(f *sourceFile) bool { return !scope.includes(f) })
+	for _, f := range included {
+		if scope.searchesWith(f) {
+			quoted.add(f.phrases)
+		}
+	}
+	for _, f := range included {
+		if scope.verbatim || scope.readsProse(f.name) {
 			fmt.Fprintf(sum, "%q %x\n", f.name, f.verbatim)
-		} else if scope.includes(f) {
-			fmt.Fprintf(sum, "%q %x\n", f.name, f.code)
+			continue
+		}
+		fmt.Fprintf(sum, "%q %x\n", f.name, f.code)
+		for _, parts := range f.messages {
+			fmt.Fprintf(sum, "%q\n", quoted.among(parts))
 		}
 	}
 	return fmt.Sprintf("%.16x", sum.Sum(nil)), nil
@@ -131,6 +179,8 @@ type scope struct {
 	e2eTests  bool      // all tests with that tag
 	runs      []testRun // some tests with that tag
 	manual    bool
+	pageNames string // the literals of those tests that have a page's name
+	onlyRaces bool   // another step runs the same tests after every change, without the race detector
 	testData  bool
 }
 
@@ -142,24 +192,45 @@ type testRun struct {
 func (s *scope) noteLiterals(text string) {
 	s.manual = s.manual || strings.Contains(text, ".md") || strings.Contains(text, "docs")
 	s.testData = s.testData || strings.Contains(text, "testdata")
+	if strings.Contains(text, ".md") {
+		s.pageNames += text
+	}
 }
+
+// searchesWith reports whether the step may search the product's messages by the phrases of a file that it includes.
+func (s *scope) searchesWith(f *sourceFile) bool {
+	switch {
+	case s.onlyRaces:
+		return false
+	case strings.HasPrefix(f.name, "internal/testkit/"):
+		return s.unitTests
+	case checkScript.MatchString(f.name):
+		return len(s.runs) == 0
+	}
+	return true
+}
+
+// checkScript matches the scripts that are steps themselves. No test in e2e runs them.
+var checkScript = regexp.MustCompile(`^deploy/(compose|kubernetes|.*check$|.*\.bash$)`)
 
 func (s *scope) includes(f *sourceFile) bool {
 	switch {
+	case s.verbatim:
+		return true
+	case isPage(f.name) && !isTestData(f.name):
+		return (s.unitTests || s.manual) && !s.onlyRaces && !unreadPage.MatchString(f.name)
 	case f.e2e:
 		return s.e2eTests
 	case isTest(f.name), strings.HasPrefix(f.name, "internal/testkit/nightly/"), strings.HasPrefix(f.name, ".github/"):
 		return s.unitTests
 	case isTestData(f.name) && !strings.HasPrefix(f.name, "e2e/"):
 		return s.unitTests || s.testData
-	case strings.HasSuffix(f.name, ".md"), strings.HasPrefix(f.name, "docs/images/"):
-		return s.unitTests || s.manual
 	}
 	return true
 }
 
 var (
-	// The linter reads comments. So do the tests of the tree and of the mutants' patches, which are among the short tests.
+	// The linter reads comments. So do the tests of the tree and of the mutants' patches.
 	readsComments = regexp.MustCompile(`^make (lint|test)( |$)`)
 	makeCall      = regexp.MustCompile(`\bmake((?: [a-z][a-z0-9-]*)+)(?:.*?( ONLY=(?:'[^']*'|\S+)))?`)
 	goTest        = regexp.MustCompile(`(?m)\bgo test .*`)
@@ -188,6 +259,7 @@ func (s *sources) scopeOf(of step) (scope, error) {
 	}
 
 	found := scopeOfCommands(commands)
+	found.onlyRaces = strings.HasPrefix(of.command, "make test-full")
 	if s.scopes == nil {
 		s.scopes = map[string]scope{}
 	}

@@ -7,11 +7,11 @@ import (
 )
 
 // releaseBudget is what the steps of a release may take together on two cores.
-const releaseBudget = 245 * minute
+const releaseBudget = 250 * minute
 
-// buildPreviousRelease builds 1.4.0 (harness.NinthRelease), beside which pauses are judged.
+// buildPreviousRelease builds harness.PreviousRelease, beside which pauses are judged.
 const buildPreviousRelease = `dir=$(dirname "$LOCKSTEP_BIN") && rm -rf "$dir" && mkdir -p "$dir" &&
-git archive 501b906d2cfe0c98ca1b5d4b6b1a793f1617b2d6 | tar -x -C "$dir" &&
+git archive 4b452b0b29478e8a872581793d1fbb26453922d1 | tar -x -C "$dir" &&
 cd "$dir" && CGO_ENABLED=0 go build -trimpath -o lockstep ./cmd/lockstep`
 
 // releaseStep names a step of the table that a release needs. shows has the beginning of each promise of
@@ -41,9 +41,9 @@ var releaseSteps = []releaseStep{
 	{"runbooks", nil},
 	{"compose/runbooks", nil},
 	{"e2e/TestUpgradeAfterAFullStop", []string{"0.1.0", "0.2.0", "0.3.0", "0.4.0", "1.0.0", "1.1.0", "1.2.0", "1.3.0", "1.4.0", "1.5.0"}},
-	{"e2e/TestRollingUpgrade", []string{"1.4.0"}},
-	{"e2e/TestRollingUpgradeKeepsEverything", []string{"1.4.0"}},
-	{"old-clients/upgrade", []string{"1.4.0"}},
+	{"e2e/TestRollingUpgrade", []string{"1.5.0"}},
+	{"e2e/TestRollingUpgradeKeepsEverything", []string{"1.5.0"}},
+	{"old-clients/upgrade", []string{"1.5.0"}},
 	{"e2e/backup/TestUpgradeContinuesTheBackup", []string{"0.4.0"}},
 	{"e2e/TestFailover", []string{"An acknowledged record"}},
 	{"e2e/TestAcknowledgementAtTheCommit", []string{"An acknowledged record"}},
@@ -77,7 +77,7 @@ var releaseSteps = []releaseStep{
 // stepsOfReleases are in the table only for a release: make nightly has longer ones, or .ci/run has them.
 var stepsOfReleases = []step{
 	{"lint", 5 * minute, "", "make lint"},
-	{"test", 4 * minute, "", "make test"},
+	{"test", 7 * minute, "", "make test SHORT=false"},
 	{"rules-and-chart", minute, "promtool", "make rules helm-check"},
 	{"one-to-three/short", 4 * minute, "root python3 " + kafka, "make one-to-three MIB=16 ONLY='Java|streams-group'"},
 	{"cutoff/short", 3 * minute, clients, "make cutoff ONLY=lockstep/peers"},
