@@ -8,7 +8,10 @@ VERSION := $(shell deploy/package/version)
 GOLANGCI_VERSION := v2.16.0
 GOLANGCI := .cache/bin/golangci-lint-$(GOLANGCI_VERSION)-$(shell $(GO) env GOVERSION)
 
-# So is what makes packages.
+# lint also checks these programs of the tests, which have their own go.mod.
+OTHER_MODULES := e2e/compat/exporter e2e/waysout/goka
+
+# What makes packages is also built once per version.
 NFPM_VERSION := v2.48.0
 NFPM := .cache/bin/nfpm-$(NFPM_VERSION)
 
@@ -22,10 +25,10 @@ HELM ?= $(or $(shell command -v helm 2>/dev/null),$(CURDIR)/.cache/helm-$(HELM_V
 SHELLCHECK_VERSION := 0.10.0
 SHELLCHECK ?= $(or $(shell command -v shellcheck 2>/dev/null),$(CURDIR)/.cache/shellcheck-$(SHELLCHECK_VERSION)/bin/shellcheck)
 
-# lint checks the types of the applications that the tests run on every release of a Python library.
+# lint checks the types of all Python that is not a test, and of the applications that tests run on every release of a library.
 MYPY_VERSION := 2.5.0
 MYPY := .cache/mypy-$(MYPY_VERSION)/bin/mypy
-TYPED_PYTHON := e2e/compat/python/ordinary*.py
+TYPED_PYTHON := e2e/compat/python/ordinary*.py deploy/kubernetes/enforce-policies
 
 RUFF_VERSION := 0.17.9
 RUFF := .cache/ruff-$(RUFF_VERSION)/bin/ruff
@@ -139,10 +142,12 @@ lint: $(GOLANGCI) $(SHELLCHECK) $(MYPY) $(RUFF) $(OXLINT) ## gofmt, the linters 
 	if [ -n "$$unformatted" ]; then echo "not formatted, run make fmt:"; echo "$$unformatted"; exit 1; fi
 	'$(SHELLCHECK)' internal/ops/container/*.sh deploy/package/p*install deploy/package/p*remove
 	scripts=$$(.ci/scripts) && '$(SHELLCHECK)' --external-sources --check-sourced --severity warning $$scripts
-	$(RUFF) check --quiet
+	$(RUFF) check --quiet . deploy/kubernetes/enforce-policies
 	$(OXLINT) --deny-warnings internal/admin e2e/compat/node
 	$(MYPY) --strict --ignore-missing-imports --cache-dir .cache/mypy $(TYPED_PYTHON)
 	$(AS_BUILT) $(GOLANGCI) run ./...
+	$(AS_BUILT) GO='$(GO)' .ci/lint-variants $(GOLANGCI)
+	for module in $(OTHER_MODULES); do (cd $$module && $(AS_BUILT) $(TOOLS_GC) '$(CURDIR)/$(GOLANGCI)' run ./...) || exit; done
 
 $(CURDIR)/.cache/shellcheck-$(SHELLCHECK_VERSION)/bin/shellcheck:
 	micromamba create -qy -p '$(@D)/..' -c conda-forge --override-channels shellcheck=$(SHELLCHECK_VERSION) || \

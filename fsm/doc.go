@@ -42,3 +42,12 @@
 // and the ranges of accepted losses are cut at the log ends. Transaction numbers, the state epochs of share-partitions and the
 // producer epoch under which brokers are written all contain the number of recoveries, so they cannot repeat.
 package fsm
+
+// Rules on imports, which treetest checks:
+//   - fsm must not import net: fsm is pure: the same entries give the same state on every node.
+//   - fsm must not import lockstep/proxy: fsm does not know who proposes.
+//   - fsm must not import lockstep/transport: fsm does not know how entries travel.
+//   - fsm outside tests must not import os: fsm is pure: no input or output.
+//   - fsm outside tests must not import math/rand, crypto/rand: fsm is pure: nothing random.
+//   - fsm/partlog must not import lockstep except lockstep/kafkawire, lockstep/fsm/codec: partlog is a leaf: it describes a log and
+//     knows nobody who writes or reads it.

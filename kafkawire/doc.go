@@ -9,3 +9,9 @@
 //
 // This package is not a public API. Only Lockstep uses it, and any release may change it.
 package kafkawire
+
+// Rules on imports, which treetest checks:
+//   - kafkawire must not import lockstep except lockstep/kafkawire: kafkawire is a leaf: it knows bytes, not the packages that use
+//     them.
+//   - kafkawire must not import github.com/hashicorp/raft*: kafkawire knows no replication.
+//   - kafkawire must not import net: kafkawire works on readers and byte slices, not on connections.

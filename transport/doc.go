@@ -30,3 +30,7 @@
 // The error of a Call tells the caller whether the handler ran. After ErrNotSent it did not run, after a *RemoteError it ran, and
 // after ErrOutcomeUnknown it may have run.
 package transport
+
+// Rules on imports, which treetest checks:
+//   - transport must not import lockstep/kafkawire, lockstep/fsm: transport carries bytes and does not look into them.
+//   - transport must not import lockstep/proxy: transport serves peers, not clients.

@@ -9,3 +9,9 @@
 // This folder may import adopt, backup, broker, cluster, configs, docs, fsm, groups, kafkawire, proxy, raft, replica, requests,
 // security, sys, transport.
 package admin
+
+// Rules on imports, which treetest checks:
+//   - internal/admin/*.go must not import lockstep/proxy: admin reports on the node through interfaces of its own.
+//   - internal/admin, internal/adopt must not import lockstep/internal/node: the node hands its parts what they need.
+//   - internal/admin, internal/adopt must not import lockstep/internal/ops: a node runs no command's code: move what both need
+//     below the node.

@@ -71,3 +71,9 @@
 //
 // This folder may import broker, cluster, configs, fsm, kafkaconfig, kafkawire, proxy, raft, replica, security, sys, transport.
 package adopt
+
+// Rules on imports, which treetest checks:
+//   - internal/adopt/*.go outside tests must not import lockstep/internal/cluster/controller: the controller opens adopted topics
+//     by itself.
+//   - internal/adopt/brokersettings outside tests must not import lockstep, os except lockstep/configs,
+//     lockstep/internal/kafkaconfig, lockstep/internal/sys/shell: brokersettings judges a map, wherever it came from.

@@ -59,3 +59,9 @@
 // This folder may import adopt, broker, cluster, configs, fsm, groups, kafkaconfig, kafkawire, proxy, raft, replica, security,
 // segment, sys, transport.
 package backup
+
+// Rules on imports, which treetest checks:
+//   - internal/backup/format, internal/backup/store, internal/backup/archive must not import lockstep except
+//     lockstep/internal/backup, lockstep/internal/security/keyfile, lockstep/internal/sys/durable, lockstep/internal/sys/smallfile,
+//     lockstep/internal/testkit/storetest, lockstep/e2e/harness/stores, lockstep/configs, lockstep/internal/kafkaconfig,
+//     lockstep/kafkawire: a backup is read without a cluster, and its format must not follow the state machine's.

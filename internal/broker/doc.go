@@ -10,3 +10,8 @@
 //
 // This folder may import kafkaconfig, kafkawire, sys.
 package broker
+
+// Rules on imports, which treetest checks:
+//   - internal/broker must not import github.com/hashicorp/raft*, lockstep/fsm: broker writes what it is given and knows no
+//     replication.
+//   - internal/broker must not import lockstep/proxy: broker serves the applier, not clients.

@@ -18,3 +18,10 @@
 //
 // This folder may import broker, fsm, kafkaconfig, kafkawire, proxy, raft, replica, sys, transport.
 package cluster
+
+// Rules on imports, which treetest checks:
+//   - internal/cluster/fitness must not import lockstep: fitness is pure: it is given what nodes announce, and the time.
+//   - internal/cluster/monitor, internal/cluster/clientview, internal/cluster/announce outside tests must not import
+//     lockstep/internal/cluster/controller: monitor reports changes through an interface of its own.
+//   - internal/cluster/monitor, internal/cluster/clientview, internal/cluster/announce outside tests must not import
+//     lockstep/internal/cluster/status: monitor knows the other nodes, and none of its users.

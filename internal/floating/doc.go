@@ -55,3 +55,7 @@
 //
 // This folder may import cluster, configs, proxy, sys, transport.
 package floating
+
+// Rules on imports, which treetest checks:
+//   - * except internal/floating, internal/node/*.go, internal/ops/doctor, cmd must not import lockstep/internal/floating: the core
+//     knows floating addresses only from announcements.

@@ -4,3 +4,10 @@
 //
 // This folder may import broker, cluster, fsm, kafkaconfig, kafkawire, proxy, raft, replica, sys, transport.
 package groups
+
+// Rules on imports, which treetest checks:
+//   - internal/groups/coordinator must not import lockstep except lockstep/internal/groups/coordinator,
+//     lockstep/internal/kafkaconfig/groupconfig, lockstep/internal/sys/finding, lockstep/fsm, lockstep/kafkawire: coordinator
+//     judges members and commits through an interface of its own.
+//   - internal/groups/coordinator must not import github.com/hashicorp/raft*: coordinator commits through an interface of its own.
+//   - internal/groups/coordinator must not import net: coordinator is handed decoded requests.

@@ -4,3 +4,7 @@
 //
 // This folder may import no other.
 package kafkaconfig
+
+// Rules on imports, which treetest checks:
+//   - internal/kafkaconfig must not import lockstep except lockstep/internal/kafkaconfig: kafkaconfig is a leaf that the proxy and
+//     the commands share.

@@ -15,3 +15,8 @@
 //
 // This folder may import fsm, kafkawire, sys, transport.
 package raft
+
+// Rules on imports, which treetest checks:
+//   - internal/raft/raftnode must not import lockstep/proxy: raftnode runs Raft groups and knows no clients.
+//   - internal/raft/proposer must not import lockstep/internal/raft/raftnode: proposer reaches its Raft group through its Config.
+//   - internal/raft/proposer must not import lockstep/proxy: proposer answers through a Sink and knows no clients.

@@ -17,3 +17,24 @@
 //
 // This folder may import broker, fsm, kafkaconfig, kafkawire, raft, segment, sys, transport.
 package replica
+
+// Rules on imports, which treetest checks:
+//   - internal/replica/apply must not import github.com/hashicorp/raft*: apply reads entries through an interface of its own.
+//   - internal/replica/apply must not import lockstep/proxy: apply comes after the commit and knows no clients.
+//   - internal/replica/apply/*/*.go must not import lockstep/internal/replica/apply except lockstep/internal/replica/apply/backlog,
+//     lockstep/internal/replica/apply/logindex, lockstep/internal/replica/apply/spool, lockstep/internal/replica/apply/store,
+//     lockstep/internal/replica/apply/topics: the applier's parts know no lanes.
+//   - internal/replica/repair must not import github.com/hashicorp/raft*: repair compares logs with the state machine's hashes and
+//     reads no Raft log.
+//   - internal/replica/repair must not import lockstep/proxy: repair serves the applier, not clients.
+//   - internal/replica/repair must not import lockstep/internal/replica/apply: repair sees the applier's lanes through interfaces
+//     of its own.
+//   - internal/replica/rebuild must not import lockstep/internal/replica/apply except lockstep/internal/replica/apply/notes,
+//     lockstep/internal/replica/apply/store, lockstep/internal/replica/apply/topics: rebuild sees the applier's lanes through
+//     repair.Replica.
+//   - internal/replica/foreigntopics must not import lockstep except lockstep/internal/replica/foreigntopics,
+//     lockstep/internal/kafkaconfig, lockstep/internal/testkit/samples, lockstep/internal/broker, lockstep/fsm, lockstep/kafkawire,
+//     lockstep/internal/sys/progress, lockstep/internal/replica/offsetgap: foreigntopics reads the broker, and asks the applier
+//     through an interface of its own.
+//   - internal/replica/replicastate must not import lockstep, time except lockstep/fsm: replicastate is pure: it is given what a
+//     node has.

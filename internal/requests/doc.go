@@ -5,3 +5,7 @@
 // This folder may import broker, cluster, fsm, groups, kafkaconfig, kafkawire, proxy, raft, replica, security, sys,
 // transport.
 package requests
+
+// Rules on imports, which treetest checks:
+//   - internal/requests outside tests must not import lockstep/internal/cluster/controller: the controller follows the catalog, not
+//     the requests of clients.

@@ -5,3 +5,8 @@
 //
 // This folder may import broker, fsm, kafkawire, sys.
 package security
+
+// Rules on imports, which treetest checks:
+//   - internal/security/aclsync must not import github.com/hashicorp/raft*: aclsync reads the catalog through an interface of its
+//     own.
+//   - internal/security/aclsync must not import lockstep/proxy: aclsync follows the catalog and knows no clients.

@@ -7,3 +7,12 @@
 //
 // This folder may import no other.
 package sys
+
+// Rules on imports, which treetest checks:
+//   - internal/sys/progress must not import lockstep except lockstep/internal/sys/progress: progress is a leaf that every command
+//     may use.
+//   - internal/sys/watch must not import lockstep except lockstep/internal/sys/watch: watch is a leaf that every package may use.
+//   - * must not import github.com/KimMachineGun/automemlimit except github.com/KimMachineGun/automemlimit/memlimit: importing it
+//     sets the collector's limit, which cmd/lockstep derives from the budget: use its package memlimit.
+//   - * must not import github.com/coreos/go-systemd except github.com/coreos/go-systemd/v22: only raft-wal needs this old version:
+//     use go-systemd/v22.

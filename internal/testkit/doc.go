@@ -8,3 +8,9 @@
 // This folder may import adopt, broker, cluster, demo, fsm, groups, kafkaconfig, kafkawire, node, proxy, raft, replica, requests,
 // segment, sys, transactions.
 package testkit
+
+// Rules on imports, which treetest checks:
+//   - internal/testkit/weakbroker/*.go must not import lockstep except lockstep/internal/testkit/weakbroker,
+//     lockstep/internal/testkit/wiretest, lockstep/kafkawire: weakbroker stands for a foreign process.
+//   - * except internal/testkit, e2e outside tests must not import lockstep/internal/testkit, lockstep/e2e: the product imports no
+//     test code.

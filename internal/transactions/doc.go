@@ -15,3 +15,7 @@
 //
 // This folder may import cluster, fsm, groups, kafkaconfig, kafkawire, proxy, raft, replica, sys, transport.
 package transactions
+
+// Rules on imports, which treetest checks:
+//   - internal/transactions outside tests must not import lockstep/internal/cluster/controller: the controller follows the catalog,
+//     not the requests of clients.
