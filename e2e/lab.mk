@@ -230,7 +230,7 @@ bench-restart: ## the CPU time of a planned restart after 500,000 small Raft ent
 bench-recover: ## lockstep recover with its gap and without: make bench-recover PARTITIONS=1000
 	BENCH_PARTITIONS='$(or $(PARTITIONS),1000)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestBenchRecover$$' ./e2e/bench
 
-bench-commits: ## what the offsets on the brokers cost, beside 1.4.0: make bench-commits CONSUMER_GROUPS=2000 ROUNDS=3
+bench-commits: ## what the offsets on the brokers cost, beside the previous release: make bench-commits CONSUMER_GROUPS=2000 ROUNDS=3
 	BENCH_GROUPS='$(CONSUMER_GROUPS)' BENCH_ROUNDS='$(ROUNDS)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestBenchCommits$$' ./e2e/bench
 
 bench-backlog: ## share consumers that ask the nodes in turn, beside one broker: make bench-backlog ROUNDS=1

@@ -24,7 +24,7 @@ const unknownCommand = "a command this build does not know: upgrade this node"
 // entry, says so, and does so again when it is started again; it never skips it. The others go
 // on serving. Upgraded, it goes on from there, and has what they have.
 func TestOldBuildStopsAtANewCommand(t *testing.T) {
-	old := harness.OlderBinary(t, harness.NinthRelease)
+	old := harness.OlderBinary(t, harness.PreviousRelease)
 	const topic, partitions, each, late = "mixed", 6, 50, 3
 	c := harness.NewClusterWith(t, harness.ClusterOpts{Settings: func(*harness.Node) []string { return []string{"raft.bootstrap_quorum=majority"} }})
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
@@ -125,12 +125,12 @@ func stopsAtUnknown(n *harness.Node, t *testing.T, ctx context.Context, nth int)
 // until all nodes are upgraded, and then one of them start with the older build
 // again. It stops, and says why; upgraded once more, it goes on.
 func TestOldBuildComesBackLater(t *testing.T) {
-	old := harness.OlderBinary(t, harness.NinthRelease)
+	old := harness.OlderBinary(t, harness.PreviousRelease)
 	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: old})
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	for _, n := range c.Nodes {
-		waitLevel(n, t, harness.NinthReleaseLevel)
+		waitLevel(n, t, harness.PreviousReleaseLevel)
 		restartWith(n, t, harness.LockstepBinary(t))
 		c.WaitHealthy()
 	}

@@ -18,7 +18,7 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// TestRollingUpgrade begins with three nodes of the previous release (harness.NinthRelease, or
+// TestRollingUpgrade begins with three nodes of the previous release (harness.PreviousRelease, or
 // UPGRADE_FROM) and puts this one in their place, one after the other, by planned
 // stops and under load. In between, when builds are mixed, the leader of a partition
 // is killed, broker and proxy. Nothing is lost, repeated or refused for good. The members
@@ -26,7 +26,7 @@ import (
 // stay in one generation.
 func TestRollingUpgrade(t *testing.T) {
 	harness.LockstepBinary(t) // or it would be compiled while a node is stopped
-	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: harness.OlderBinary(t, harness.EnvOr("UPGRADE_FROM", harness.NinthRelease))})
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: harness.OlderBinary(t, harness.EnvOr("UPGRADE_FROM", harness.PreviousRelease))})
 	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Minute)
 	defer cancel()
 	const topic, partitions = "upgrade", 6

@@ -19,12 +19,12 @@ import (
 	"lockstep/e2e/harness/shares"
 )
 
-// TestRollingUpgradeKeepsEverything upgrades a cluster of 1.4.0 node by node, while small
+// TestRollingUpgradeKeepsEverything upgrades a cluster of the previous release node by node, while small
 // producers' batches are merged and a transaction stays open. Only the cluster-wide retention keeps a
 // topic's old records: the brokers' files would delete them. They must outlive the upgrade, and then
 // brokers that have forgotten that setting with their disks. A share group reads all of it.
 func TestRollingUpgradeKeepsEverything(t *testing.T) {
-	upgradeKeepsEverything(t, harness.NinthRelease)
+	upgradeKeepsEverything(t, harness.PreviousRelease)
 }
 
 // TestFullStopKeepsEverything is the same from releases whose nodes must all be stopped. With 0.3.0 only the brokers know the
@@ -104,13 +104,13 @@ func upgradeKeepsEverything(t *testing.T, release string) {
 	if release == harness.FifthRelease {
 		remembersProducersFor(t, c.Node(1), "2147483647")
 	}
-	rolling := release == harness.NinthRelease
+	rolling := release == harness.PreviousRelease
 	if !rolling {
 		upgradeAfterAFullStop(t, c)
 	}
 	for _, n := range c.Nodes {
 		if rolling {
-			waitLevel(n, t, harness.NinthReleaseLevel)
+			waitLevel(n, t, harness.PreviousReleaseLevel)
 			offersStreams(t, c, ledger)
 			restartWith(n, t, harness.LockstepBinary(t))
 		}

@@ -17,9 +17,9 @@ import (
 // newestLevel is the feature level of this build.
 const newestLevel = 15
 
-// TestUpgradeAfterAFullStop takes a cluster of each release to this build. Unless that is 1.4.0 or later, one node is first
-// upgraded alone, which is not supported, and must do no harm. Then all nodes are stopped, and only two are started again. Records,
-// committed offsets and configs stay.
+// TestUpgradeAfterAFullStop takes a cluster of each release to this build. Unless that is the previous release, one node is
+// first upgraded alone, which is not supported, and must do no harm. Then all nodes are stopped, and only two are started again.
+// Records, committed offsets and configs stay.
 func TestUpgradeAfterAFullStop(t *testing.T) {
 	for _, release := range []struct{ version, commit string }{
 		{"0.1.0", harness.FirstRelease}, {"0.2.0", harness.SecondRelease}, {"0.3.0", harness.ThirdRelease},
@@ -30,7 +30,7 @@ func TestUpgradeAfterAFullStop(t *testing.T) {
 		t.Run(release.version, func(t *testing.T) {
 			bin := harness.LockstepBinary(t)
 			c := newOldCluster(t, harness.OlderBinary(t, release.commit))
-			if release.commit != harness.NinthRelease && release.commit != harness.TenthRelease {
+			if release.commit != harness.PreviousRelease {
 				restartWith(c.Node(1), t, bin)
 				harness.WaitFor(t, "both ways to upgrade, in the logs and in status", time.Minute, c.namesBothWays)
 				harness.ProduceAll(t, c.h, []string{c.Node(2).KafkaAddr(), c.Node(3).KafkaAddr()}, "beside", storedPartitions, 50)
@@ -43,7 +43,7 @@ func TestUpgradeAfterAFullStop(t *testing.T) {
 			}
 			c.Node(1).StartProxy(t)
 			c.Node(2).StartProxy(t)
-			waitLevel(c.Node(1), t, harness.NinthReleaseLevel) // although node 3 is down
+			waitLevel(c.Node(1), t, harness.PreviousReleaseLevel) // although node 3 is down
 			c.hasOffset(t)
 			c.Node(3).StartProxy(t)
 			c.isUpgraded(t)
@@ -51,9 +51,9 @@ func TestUpgradeAfterAFullStop(t *testing.T) {
 	}
 }
 
-// TestUpgradeThroughThePreviousRelease takes a cluster of 1.3.0 to 1.4.0 and then to this build, one node at a time.
+// TestUpgradeThroughThePreviousRelease takes a cluster of 1.4.0 to 1.5.0 and then to this build, one node at a time.
 func TestUpgradeThroughThePreviousRelease(t *testing.T) {
-	c := newOldCluster(t, harness.OlderBinary(t, harness.EighthRelease))
+	c := newOldCluster(t, harness.OlderBinary(t, harness.NinthRelease))
 	upgradeTo := func(bin string) {
 		for _, n := range c.Nodes {
 			restartWith(n, t, bin)
@@ -61,8 +61,8 @@ func TestUpgradeThroughThePreviousRelease(t *testing.T) {
 			c.hasOffset(t)
 		}
 	}
-	upgradeTo(harness.NinthReleaseBinary(t).Get(t))
-	waitLevel(c.Node(1), t, harness.NinthReleaseLevel)
+	upgradeTo(harness.PreviousReleaseBinary(t).Get(t))
+	waitLevel(c.Node(1), t, harness.PreviousReleaseLevel)
 	upgradeTo(harness.LockstepBinary(t))
 	c.isUpgraded(t)
 }
@@ -153,7 +153,7 @@ func (c oldCluster) namesBothWays(ctx context.Context) error {
 		texts[fmt.Sprint("the log of node ", n.ID)] = n.LogLines("works only beside")
 	}
 	for where, lines := range texts {
-		if said := strings.Join(lines, "\n"); !strings.Contains(said, "stop all nodes") || !strings.Contains(said, "1.4.0 first") {
+		if said := strings.Join(lines, "\n"); !strings.Contains(said, "stop all nodes") || !strings.Contains(said, "1.5.0 first") {
 			return fmt.Errorf("%s says %q", where, said)
 		}
 	}

@@ -30,7 +30,7 @@ const smallTopic, smallPartitions = "small", 6
 // under way, and sends as fast as they are acknowledged. The older build's brokers lag under that, so
 // the cluster is never healthy, and the next node is stopped when the last one has the Raft logs.
 func TestRollingUpgradeUnderFlood(t *testing.T) {
-	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: harness.OlderBinary(t, harness.EnvOr("UPGRADE_FROM", harness.NinthRelease))})
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: harness.OlderBinary(t, harness.EnvOr("UPGRADE_FROM", harness.PreviousRelease))})
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
 	defer cancel()
 	small := startSmallProducers(t, c, time.Millisecond, kgo.MaxBufferedRecords(64))

@@ -54,6 +54,22 @@ END
   kubectl delete pod "$1" --wait=false # as Kubernetes does after five minutes
 }
 
+# full_stop prints the manual's block of commands that deletes all pods.
+full_stop() {
+  awk '/^```/ { if (block ~ /requireHealthy=false/ && block ~ /kubectl delete pod/) { printf "%s", block; exit } block = ""; next }
+    { block = block $0 "\n" }' docs/operating/upgrade.md docs/start/kubernetes.md
+}
+
+scenario_fullstop() {
+  local before
+  kafka replicas=2,witness.enabled=true
+  before=$(pod_ids)
+  start_load
+  full_stop | sed 's/=TAG/=2/; s/$/ || exit/' | enter || fail "the full stop has failed: $(<"$work/entered")"
+  expect "pods that were not restarted" "$(pod_ids | grep -cFx "$before" || true)" 0
+  stop_load
+}
+
 scenario_disk() {
   local before topic
   expect "blocks of full-disk" "$(blocks full-disk)" 3

@@ -1,6 +1,6 @@
 # For deploy/kubernetes-check: what it shows. Each scenario can run alone.
 
-scenarios=(install replace upgrade repair grow witness login segments refused again disk machine majority takeover)
+scenarios=(install replace upgrade fullstop repair grow witness login segments refused again disk machine majority takeover)
 release=  # the one that is installed
 written=0 # its topic has the numbers from 1 to this one
 via=()    # options of the clients, if they do not begin at the first pod

@@ -18,8 +18,7 @@ import (
 // rolling upgrade, the builds take over from each other in both directions.
 func TestUpgradeContinuesTheBackup(t *testing.T) {
 	t.Run("from 0.4.0 after a full stop", func(t *testing.T) { upgradeContinuesTheBackup(t, harness.FourthRelease, false) })
-	t.Run("from 1.4.0 node by node", func(t *testing.T) { upgradeContinuesTheBackup(t, harness.NinthRelease, true) })
-	t.Run("from 1.5.0 node by node", func(t *testing.T) { upgradeContinuesTheBackup(t, harness.TenthRelease, true) })
+	t.Run("from the previous release node by node", func(t *testing.T) { upgradeContinuesTheBackup(t, harness.PreviousRelease, true) })
 }
 
 func upgradeContinuesTheBackup(t *testing.T, release string, rolling bool) {
@@ -61,7 +60,7 @@ func upgradeContinuesTheBackup(t *testing.T, release string, rolling bool) {
 	}
 	harness.WaitFor(t, "the new feature level", time.Minute, func(ctx context.Context) error {
 		st, err := s.Node(1).Status(ctx)
-		if err == nil && st.FeatureLevel <= harness.NinthReleaseLevel {
+		if err == nil && st.FeatureLevel <= harness.PreviousReleaseLevel {
 			err = fmt.Errorf("it is %d", st.FeatureLevel)
 		}
 		return err

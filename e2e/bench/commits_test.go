@@ -41,11 +41,11 @@ type committing struct {
 }
 
 // TestBenchCommits is make bench-commits: what it costs clients and brokers that the nodes keep committed offsets on their
-// brokers. This build and 1.4.0 take turns. Environment: BENCH_GROUPS (2,000), BENCH_ROUNDS (3).
+// brokers. This build and the previous release take turns. Environment: BENCH_GROUPS (2,000), BENCH_ROUNDS (3).
 func TestBenchCommits(t *testing.T) {
 	const warm, span = 60 * time.Second, 20 * time.Second
 	rounds := harness.EnvInt(t, "BENCH_ROUNDS", 3)
-	sides := []*committing{newCommitting(t, "1.4.0", harness.OlderBinary(t, harness.NinthRelease)), newCommitting(t, "this build", nil)}
+	sides := []*committing{newCommitting(t, "previous release", harness.OlderBinary(t, harness.PreviousRelease)), newCommitting(t, "this build", nil)}
 	sides[1].warmCoordinators(t)
 	for _, s := range sides {
 		s.run(t, warm)

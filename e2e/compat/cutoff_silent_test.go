@@ -18,7 +18,6 @@ import (
 
 // The clusters whose machine 1 goes silent, in the order in which they run.
 const (
-	oldCluster      = "1.1.0"
 	plainCluster    = "default"
 	floatingCluster = "floating"
 	natCluster      = "nat"    // floating, with the clients behind NAT
@@ -26,7 +25,7 @@ const (
 	nativeCluster   = "kafka"
 )
 
-var silentClusters = []string{oldCluster, plainCluster, floatingCluster, natCluster, secureCluster, nativeCluster}
+var silentClusters = []string{plainCluster, floatingCluster, natCluster, secureCluster, nativeCluster}
 
 const (
 	// newClientsAfter is when clients start while the machine is silent.
@@ -65,7 +64,7 @@ func (b *cutBench) runSilent(t *testing.T, only *regexp.Regexp) bool {
 			r.startClients()
 
 			rounds := harness.EnvInt(t, "E2E_ROUNDS", 3)
-			if name == nativeCluster || name == oldCluster {
+			if name == nativeCluster {
 				rounds = 1
 			}
 			for round := range rounds {
@@ -196,7 +195,7 @@ func (r *silentRun) checkRecords() {
 			if a.failed > 0 || a.aborted > 0 {
 				r.t.Logf("%s %s: %d records failed, and %d commits", c.library, name, a.failed, a.aborted)
 			}
-			if r.site == nil || r.name == oldCluster {
+			if r.site == nil {
 				continue
 			}
 

@@ -53,8 +53,6 @@ func (b *cutBench) startSilent(t *testing.T, name string, table *pauseTable) *si
 		})
 		r.steady = b.newSteady(t, r.cluster, "silent-"+name, 3)
 		return r
-	case oldCluster:
-		o.Program = harness.SixthReleaseBinary(t)
 	case floatingCluster:
 		o.Floating = harness.FloatingIPv4
 	case natCluster:

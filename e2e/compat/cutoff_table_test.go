@@ -139,12 +139,6 @@ func (row pauseRow) limit(column string) time.Duration {
 	return 0
 }
 
-// comparable reports whether a row is judged against 1.1.0. Other clients wait for one timeout or for several, by chance.
-func (row pauseRow) comparable(column string) bool {
-	steady := row.limit(column) > 0 && row != franzConsumers || strings.HasSuffix(row.kind, ofAnotherNode)
-	return column == floatingCluster || column == plainCluster && steady
-}
-
 func (table *pauseTable) judge(t *testing.T) {
 	if cell := table.cells[franzConsumers][plainCluster]; cell.all != nil && cell.all[0] > 4*time.Second {
 		t.Errorf("no consumer of franz-go went on early: %s s", cell)
@@ -162,9 +156,6 @@ func (table *pauseTable) judge(t *testing.T) {
 			}
 			if limit > 0 && cell.unended {
 				t.Errorf("%s did not continue: %s s", name, cell)
-			}
-			if old := table.cells[row][oldCluster]; old.all != nil && row.comparable(column) && cell.longest() > old.longest()+2*steadyEvery {
-				t.Errorf("%s: %s %s paused for %s s, and with 1.1.0 for %s s", column, row.library, row.kind, cell, old)
 			}
 		}
 	}

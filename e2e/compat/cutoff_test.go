@@ -46,7 +46,7 @@ func (c cut) reachable() bool { return !slices.Contains(c.ways, [2]int{0, 1}) }
 // are judged.
 func TestCutOff(t *testing.T) {
 	only := regexp.MustCompile(harness.EnvOr("CUTOFF_ONLY", "peers|silent"))
-	b := newCutBench(t, only)
+	b := newCutBench(t)
 	if b == nil {
 		return
 	}
@@ -77,7 +77,7 @@ type cutBench struct {
 }
 
 // newCutBench fetches what the clients need, and runs the test again in a network namespace. It returns nil outside of that.
-func newCutBench(t *testing.T, only *regexp.Regexp) *cutBench {
+func newCutBench(t *testing.T) *cutBench {
 	dist := harness.Kafka(t)
 	python, err := harness.VirtualEnv(t.Context(), "python", "compat/python/requirements.txt")
 	if err != nil {
@@ -86,9 +86,6 @@ func newCutBench(t *testing.T, only *regexp.Regexp) *cutBench {
 	kafkaJS, err := nodeClients(t.Context(), t, "")
 	if err != nil {
 		t.Fatal(err)
-	}
-	if only.MatchString("silent/" + oldCluster) {
-		harness.SixthReleaseBinary(t)
 	}
 	if !harness.InOwnNetwork(t) {
 		return nil

@@ -39,7 +39,7 @@ func TestStreamsThroughKills(t *testing.T) {
 // TestStreamsThroughARollingUpgrade ends with one instance in each transaction protocol.
 func TestStreamsThroughARollingUpgrade(t *testing.T) {
 	built := harness.LockstepBinary(t)
-	s := newKilledStreams(t, harness.NewClusterWith(t, harness.ClusterOpts{Program: harness.OlderBinary(t, harness.NinthRelease)}))
+	s := newKilledStreams(t, harness.NewClusterWith(t, harness.ClusterOpts{Program: harness.OlderBinary(t, harness.PreviousRelease)}))
 	stopFeed := s.begin()
 	for _, n := range s.c.Nodes {
 		s.inTransaction(n.ID)

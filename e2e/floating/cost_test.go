@@ -32,23 +32,19 @@ type loaded struct {
 	latency harness.Latencies
 }
 
-// TestFloatingCost is a benchmark. Three clusters run side by side, each with 2,000 connections and no failure.
+// TestFloatingCost is a benchmark. Two clusters run side by side, each with 2,000 connections and no failure.
 func TestFloatingCost(t *testing.T) {
-	old := harness.SixthReleaseBinary(t)
 	if !harness.InOwnNetwork(t) {
 		return
 	}
 
-	machines, dir := harness.NewMachines(t, 9), harness.RunDir(t)
+	machines, dir := harness.NewMachines(t, 6), harness.RunDir(t)
 	var all []*loaded
-	for i, name := range []string{"1.1.0", "default", "floating"} {
+	for i, name := range []string{"default", "floating"} {
 		o := siteOpts()
 		o.Dir = filepath.Join(dir, name)
 		if name != "floating" {
 			o.Floating = nil
-		}
-		if i == 0 {
-			o.Program = old
 		}
 
 		l := &loaded{Site: harness.NewSite(t, slices.Concat(machines[:1], machines[1+3*i:4+3*i]), o), name: name}

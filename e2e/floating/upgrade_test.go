@@ -12,9 +12,9 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// TestFloatingThroughAnUpgrade has new helpers beside nodes of 1.4.0, as after the package's upgrade, and then the reverse.
+// TestFloatingThroughAnUpgrade has new helpers beside nodes of the previous release, as after the package's upgrade, and then the reverse.
 func TestFloatingThroughAnUpgrade(t *testing.T) {
-	old := harness.NinthReleaseBinary(t)
+	old := harness.PreviousReleaseBinary(t)
 	if !harness.InOwnNetwork(t) {
 		return
 	}

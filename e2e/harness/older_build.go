@@ -25,8 +25,10 @@ const (
 	NinthRelease = "501b906d2cfe0c98ca1b5d4b6b1a793f1617b2d6"
 	TenthRelease = "4b452b0b29478e8a872581793d1fbb26453922d1" // 1.5.0
 
-	// NinthReleaseLevel is the newest feature level that 1.4.0 knows.
-	NinthReleaseLevel = 13
+	// PreviousRelease is the only release from which a cluster can be upgraded node by node.
+	PreviousRelease = TenthRelease
+	// PreviousReleaseLevel is the newest feature level that it knows.
+	PreviousReleaseLevel = 14
 )
 
 // OlderBinary builds lockstep as it was at a commit of this repository.
@@ -38,23 +40,13 @@ func OlderBinary(t *testing.T, commit string) *Program {
 	return RewrittenBinary(t, commit, func(string) error { return nil })
 }
 
-// SixthReleaseBinary returns the program of 1.1.0. After a first call it is there for a run in a network namespace too.
-func SixthReleaseBinary(t *testing.T) *Program {
+// PreviousReleaseBinary returns the program that LOCKSTEP_PREVIOUS_BIN names. If it names none, it is set to a new build of
+// PreviousRelease, so that a run in a network namespace finds the program too.
+func PreviousReleaseBinary(t *testing.T) *Program {
 	t.Helper()
-	return sharedBinary(t, "LOCKSTEP_SIXTH_RELEASE_BIN", SixthRelease)
-}
-
-// NinthReleaseBinary returns the program of 1.4.0. After a first call it is there for a run in a network namespace too.
-func NinthReleaseBinary(t *testing.T) *Program {
-	t.Helper()
-	return sharedBinary(t, "LOCKSTEP_NINTH_RELEASE_BIN", NinthRelease)
-}
-
-// sharedBinary returns the program that an environment variable names. If it names none, it is set to a new build of the commit.
-func sharedBinary(t *testing.T, variable, commit string) *Program {
-	t.Helper()
+	const variable = "LOCKSTEP_PREVIOUS_BIN"
 	if os.Getenv(variable) == "" {
-		t.Setenv(variable, OlderBinary(t, commit).Get(t))
+		t.Setenv(variable, OlderBinary(t, PreviousRelease).Get(t))
 	}
 	return &Program{Variable: variable}
 }

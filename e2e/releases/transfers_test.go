@@ -20,10 +20,11 @@ const (
 )
 
 // TestPausesInPlannedTransfers prints how long default producers pause when one Raft group after the other gets a new leader,
-// with 1.4.0 and with this build. A pause depends on the machine's load, so only a lost record or a client that stops fails the test.
+// with the previous release and with this build. A pause depends on the machine's load, so only
+// a lost record or a client that stops fails the test.
 func TestPausesInPlannedTransfers(t *testing.T) {
 	programs := install(t, releasesNamed("librdkafka-2.16.0 Java-4.3.1 franz-go-1.22.5"))
-	old := harness.NinthReleaseBinary(t)
+	old := harness.PreviousReleaseBinary(t)
 	if !inOwnNetwork(t) {
 		return
 	}
@@ -31,13 +32,13 @@ func TestPausesInPlannedTransfers(t *testing.T) {
 	report := fmt.Sprintf("The longest time from a send to its acknowledgement in each of %d transfers. The goal is %s.\n\n", transfers, pauseGoal) +
 		"| Producer | Lockstep | Median | Longest | Transfers above the goal |\n|---|---|---|---|---|\n"
 	var before, now map[string][]time.Duration
-	t.Run("1.4.0", func(t *testing.T) { before = measurePauses(t, old, programs) })
+	t.Run("previous release", func(t *testing.T) { before = measurePauses(t, old, programs) })
 	t.Run("this build", func(t *testing.T) { now = measurePauses(t, &harness.Built, programs) })
 	if t.Failed() {
 		return
 	}
 	for _, p := range programs {
-		report += pauseRow(p.name(), "1.4.0", before[p.name()]) + pauseRow(p.name(), "this build", now[p.name()])
+		report += pauseRow(p.name(), "previous release", before[p.name()]) + pauseRow(p.name(), "this build", now[p.name()])
 	}
 	t.Log(report)
 }

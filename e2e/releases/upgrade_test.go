@@ -11,11 +11,11 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// TestClientsThroughAnUpgrade migrates a broker with 1.4.0, upgrades one node after the other, and then kills each node in turn.
+// TestClientsThroughAnUpgrade migrates a broker with the previous release, upgrades one node after the other, and then kills each node in turn.
 // The same client processes run from the plain broker to the end, and their producers and consumers are never created again.
 func TestClientsThroughAnUpgrade(t *testing.T) {
 	programs := install(t, releasesNamed("librdkafka-2.3.0 librdkafka-2.6.1 librdkafka-2.16.0 Java-3.6.1 Java-4.3.1 franz-go-1.22.5"))
-	old := harness.NinthReleaseBinary(t)
+	old := harness.PreviousReleaseBinary(t)
 	if !inOwnNetwork(t) {
 		return
 	}
@@ -30,7 +30,7 @@ func TestClientsThroughAnUpgrade(t *testing.T) {
 	}
 	harness.WaitFor(t, "a higher feature level", time.Minute, func(ctx context.Context) error {
 		status, err := c.Node(1).Status(ctx)
-		if err == nil && status.FeatureLevel <= harness.NinthReleaseLevel {
+		if err == nil && status.FeatureLevel <= harness.PreviousReleaseLevel {
 			err = fmt.Errorf("it is %d", status.FeatureLevel)
 		}
 		return err

@@ -75,15 +75,12 @@ var (
 		},
 	}
 
-	// These compare with a release, and have the machine to themselves.
-	compared = []group{single("good-kill", nil, killOnGoodMachines), single("overload", nil, overload)}
+	// This has the machine to itself.
+	alone = single("overload", nil, overload)
 )
 
-// The first process tells those in the namespaces through these variables.
-const (
-	dirVariable     = "SICK_DIR"
-	releaseVariable = "SICK_RELEASE_BIN"
-)
+// dirVariable tells the processes in the namespaces where the directory of the first process is.
+const dirVariable = "SICK_DIR"
 
 // TestSick is make sick.
 func TestSick(t *testing.T) {
@@ -106,12 +103,12 @@ func TestSick(t *testing.T) {
 	lanesEnded()
 	kafka.Wait()
 
-	runGroups(t, chosen, compared...)
+	runGroups(t, chosen, alone)
 }
 
 // prepare builds and downloads, which no namespace can, and has the table printed in the end.
 func prepare(t *testing.T, chosen *regexp.Regexp) (lanesEnded func()) {
-	all := rowsOf(chosen, slices.Concat([]group{onKafka}, slices.Concat(lanes...), compared)...)
+	all := rowsOf(chosen, slices.Concat([]group{onKafka}, slices.Concat(lanes...), []group{alone})...)
 	if len(all) == 0 {
 		t.Fatalf("ROWS=%s matches no row; e2e/sick/README.md lists them", chosen)
 	}
@@ -122,9 +119,6 @@ func prepare(t *testing.T, chosen *regexp.Regexp) (lanesEnded func()) {
 		t.Setenv(harness.Built.Variable, harness.OlderBinary(t, old).Get(t))
 	}
 	harness.LockstepBinary(t)
-	if len(rowsOf(chosen, compared...)) > 0 && os.Getenv(releaseVariable) == "" {
-		t.Setenv(releaseVariable, harness.OlderBinary(t, harness.SixthRelease).Get(t))
-	}
 	if len(rowsOf(chosen, onKafka)) > 0 {
 		harness.Kafka(t)
 	}

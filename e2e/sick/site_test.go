@@ -57,12 +57,12 @@ func newSite(t *testing.T, machines harness.Machines, o siteOpts) *site {
 	return s
 }
 
-// goodSite is a build on the loopback interface and the real disk.
-func goodSite(t *testing.T, build *harness.Program) *site {
+// goodSite is a cluster on the loopback interface and the real disk.
+func goodSite(t *testing.T) *site {
 	s := &site{victims: map[int]int{}}
 	// An embedded broker does not name its directory. Unflushed, a flood would fill the Raft logs within minutes.
 	flushing := func(n *harness.Node) []string { return n.Flushing() }
-	s.Cluster = harness.NewClusterWith(t, harness.ClusterOpts{Embedded: true, Program: build, Settings: flushing})
+	s.Cluster = harness.NewClusterWith(t, harness.ClusterOpts{Embedded: true, Settings: flushing})
 	s.awaitSpread()
 	return s
 }

@@ -81,8 +81,8 @@ func table(root fs.FS) ([]step, error) {
 			{"ansible", 3 * minute, "$ANSIBLE_KAFKA_ADMIN python3 micromamba " + kafka, e2e("compat", "TestAnsibleComesToRest")},
 			{"cutoff/lockstep", 12 * minute, clients, "make cutoff ONLY=lockstep"},
 			{"cutoff/native", 7 * minute, clients, "make cutoff ONLY='native/(peers|power)'"},
-			{"sick/faults", 9 * minute, "root nft " + kafka, "make sick ROWS='^[^go]'"},
-			{"sick/compared", 15 * minute, "root nft", "make sick ROWS='^(good-kill|overload)'"},
+			{"sick/faults", 9 * minute, "root nft " + kafka, "make sick ROWS='^[^o]'"},
+			{"sick/overload", 12 * minute, "root nft", "make sick ROWS=^overload"},
 		},
 		measuringSteps(),
 		each(append(mutant.OfSimulator(), "ignore-floor"), step{"simulator-finds/%", 4 * minute, "", simulatorFinds}),
@@ -110,6 +110,7 @@ func (t *tree) shippedSteps() []step {
 		{"one-to-three", 12 * minute, "root python3 " + kafka, "make one-to-three"},
 		{"move-commits", 10 * minute, "python3 nft " + kafka, "make move-commits"},
 		{"runbooks", 4 * minute, "root " + kafka, "make runbooks"},
+		{"runbooks/previous", 10 * minute, "root " + kafka, "e2e/compat/previous-runbooks"},
 		{"drill", 2 * minute, "root curl " + kafka, `make drill RUN='e2e/compat/drill kafka-3 nft flush ruleset; e2e/compat/drill check | grep "1 is healed"'`},
 		{"segmentfiles/releases", 6 * minute, "root setpriv " + kafka, e2e("segmentfiles", "TestReleases")},
 		{"segmentfiles/zookeeper", 2 * minute, "root setpriv " + kafka, e2e("segmentfiles", "TestZooKeeperGetsNoFiles")},
@@ -155,7 +156,7 @@ func silentMachineSteps() []step {
 	return []step{
 		{"cutoff/floating", 9 * minute, clients, "make cutoff ONLY='silent/(floating|secure)'"},
 		{"cutoff/nat", 5 * minute, clients, "make cutoff ONLY=silent/nat"},
-		{"cutoff/silent", 10 * minute, clients, "make cutoff ONLY='silent/(1.1.0|default|kafka)'"},
+		{"cutoff/silent", 10 * minute, clients, "make cutoff ONLY='silent/(default|kafka)'"},
 		{"floating/faults", 11 * minute, "nft", "make floating ONLY=Faults SEED=$SEED DURATION=10m"},
 		{"floating/managers", 4 * minute, managers, "make floating ONLY=BesideNetworkManagers"},
 	}
