@@ -58,7 +58,7 @@ key of the cluster's CA. Keep it safe, and not on any of the cluster's machines.
 	}
 	initFlags(cmd, &o, &source)
 	certs.add(cmd)
-	cmd.AddCommand(initInstallCommand(), initAddCommand(), initRenewCommand(), initUpdateCommand(), initTryCommand(), initRemovableCommand())
+	cmd.AddCommand(initInstallCommand(), initAddCommand(), initRenewCommand(), initUpdateCommand(), initTryCommand(), initRemovableCommand(), initUnitCommand())
 	return cmd
 }
 

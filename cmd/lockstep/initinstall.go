@@ -68,6 +68,9 @@ func initInstallCommand() *cobra.Command {
 			if !anyMachine {
 				o.Machine = whereis.This()
 			}
+			if err := checkUnitsExist(cmd, o.Folder); err != nil {
+				return failed(err)
+			}
 			var err error
 			if o.Group, err = secretsGroup(cmd, o.Folder, group); err != nil {
 				return err

@@ -9,7 +9,7 @@
 //   - display writes the status, plans and tables for people.
 //   - kafkaclient is the ordinary Kafka client of doctor, migrate and the demo.
 //
-// This folder may import admin, adopt, backup, broker, cluster, configs, floating, fsm, groups, kafkaconfig, kafkawire, node, proxy,
+// This folder may import admin, adopt, backup, broker, cluster, configs, deploy, floating, fsm, groups, kafkaconfig, kafkawire, node, proxy,
 // raft, replica, security, segment, sys, transport.
 package ops
 

@@ -15,6 +15,7 @@ import (
 	"lockstep/internal/cluster/diskspace"
 	"lockstep/internal/ops/cutoff"
 	"lockstep/internal/ops/doctor"
+	"lockstep/internal/ops/nodeunit"
 	"lockstep/internal/ops/setup"
 	"lockstep/internal/sys/progress"
 )
@@ -34,7 +35,10 @@ func (m *migration) check(ctx context.Context) (err error) {
 	if m.Broker, err = m.Broker.complete(m.Config.Listeners); err != nil {
 		return err
 	}
-	if err := checkUnits(append(nodeUnits(m.Config), m.Broker.Unit)); err != nil {
+	if advice := nodeunit.InstallAdvice(ctx, m.Config); advice != "" {
+		return fmt.Errorf("nothing is changed, because %s\nThen run this command again", advice)
+	}
+	if err := checkUnits(append(nodeunit.Names(m.Config), m.Broker.Unit)); err != nil {
 		return err
 	}
 	file, err := setup.OpenBrokerFile(m.Broker.File)
@@ -82,7 +86,7 @@ func checkUnits(names []string) error {
 		return err
 	}
 	if i := slices.IndexFunc(units, func(u unitState) bool { return u.missing }); i >= 0 {
-		return fmt.Errorf("%s is missing or masked, so nothing is changed: install the package, as docs/start/install.md shows", units[i].name)
+		return fmt.Errorf("systemd has not loaded %s, so nothing is changed: systemctl status %[1]s says whether it is missing or masked", units[i].name)
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"net"
 	"time"
 
+	"lockstep/internal/ops/nodeunit"
 	"lockstep/internal/ops/setup"
 )
 
@@ -15,7 +16,7 @@ const brokerWithin = 30 * time.Minute
 // brokerSteps disable the node's units, give the clients' port to the broker, and remove the record.
 func (l *departure) brokerSteps() []step {
 	return []step{
-		{"", func(context.Context) error { return control("disable --now", nodeUnits(l.Config)...) }},
+		{"", func(context.Context) error { return control("disable --now", nodeunit.Names(l.Config)...) }},
 		{"Restarting the broker on the clients' port.", l.restartBroker},
 		{"", func(context.Context) error { return removeRecord(l.ConfigFile) }},
 	}

@@ -16,6 +16,7 @@ import (
 	"lockstep/internal/node/firstwrite"
 	"lockstep/internal/ops/cutoff"
 	"lockstep/internal/ops/doctor"
+	"lockstep/internal/ops/nodeunit"
 	"lockstep/internal/ops/setup"
 	"lockstep/internal/sys/finding"
 )
@@ -152,7 +153,7 @@ func (m *migration) startAgain(context.Context) error {
 	if err := m.guard(m.service()); err != nil {
 		return err
 	}
-	return m.newRestart(nodeUnits(m.Config)).start()
+	return m.newRestart(nodeunit.Names(m.Config)).start()
 }
 
 func (m *migration) service() setup.BrokerService { return m.Broker.service(m.ConfigFile) }
@@ -162,15 +163,9 @@ func (m *migration) newRestart(first []string) restart {
 	return restart{Console: m.Console, record: m.record, configFile: m.ConfigFile, node: m.Config, first: first}
 }
 
-// nodeUnits are in the order in which they start.
-func nodeUnits(cfg configs.Config) []string {
-	if cfg.FloatingAddresses() != nil {
-		return []string{floatingUnit, nodeUnit}
-	}
-	return []string{nodeUnit}
+func (m *migration) units() []string {
+	return append([]string{m.record.Unit}, nodeunit.Names(m.Config)...)
 }
-
-func (m *migration) units() []string { return append([]string{m.record.Unit}, nodeUnits(m.Config)...) }
 
 func (m *migration) install(ctx context.Context) error {
 	if err := m.Node.Install(); err != nil {
@@ -206,7 +201,7 @@ func (m *migration) enableNode(context.Context) error {
 	if err := order(m.service()); err != nil {
 		return err
 	}
-	if err := control("enable", nodeUnits(m.Config)...); err != nil {
+	if err := control("enable", nodeunit.Names(m.Config)...); err != nil {
 		return err
 	}
 
@@ -215,7 +210,7 @@ func (m *migration) enableNode(context.Context) error {
 }
 
 func (m *migration) restart(ctx context.Context) error {
-	r := m.newRestart(nodeUnits(m.Config))
+	r := m.newRestart(nodeunit.Names(m.Config))
 	r.whileStopped = m.changeFile
 	r.aroundStop = func(stop func() error) error {
 		return m.cutOff(ctx, func() error {

@@ -11,6 +11,7 @@ import (
 
 	"lockstep/internal/adopt/standalone"
 	"lockstep/internal/broker"
+	"lockstep/internal/ops/nodeunit"
 	"lockstep/internal/ops/setup"
 )
 
@@ -43,7 +44,7 @@ func (m *migration) rollBack(ctx context.Context) error {
 	if err := m.restoreBroker(ctx); err != nil {
 		return err
 	}
-	if err := control("disable --now", nodeUnits(m.Config)...); err != nil {
+	if err := control("disable --now", nodeunit.Names(m.Config)...); err != nil {
 		return err
 	}
 	if err := m.awaitUnits(ctx, m.Timeout, []string{m.record.Unit}, m.client.pending); err != nil {

@@ -10,14 +10,15 @@ import (
 	"syscall"
 	"time"
 
+	"lockstep/internal/ops/nodeunit"
 	"lockstep/internal/ops/setup"
 	"lockstep/internal/sys/progress"
 	"lockstep/internal/sys/watch"
 )
 
 const (
-	nodeUnit     = "lockstep.service"
-	floatingUnit = "lockstep-floating.service"
+	nodeUnit     = nodeunit.Name
+	floatingUnit = nodeunit.FloatingName
 
 	// oldestSystemd is the first release with ExecCondition.
 	oldestSystemd = 243
