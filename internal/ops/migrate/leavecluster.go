@@ -100,13 +100,7 @@ func checkNode(st *status.Cluster, n *status.Node) error {
 	return nil
 }
 
-// leavingLevel is the feature level of the first release whose nodes list their clients.
-const leavingLevel = 14
-
 func checkKept(st *status.Cluster) error {
-	if st.FeatureLevel < leavingLevel {
-		return errors.New("not every node is known to run release 1.5.0 or later: upgrade all nodes")
-	}
 	for _, g := range st.Groups {
 		if g.Placed != nil && !slices.Contains(g.Placed, st.NodeID) {
 			return fmt.Errorf("this broker does not have the partitions of Raft group %d: keep another broker, or reassign them", g.Group)
