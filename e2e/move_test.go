@@ -125,7 +125,7 @@ func (m *move) topic(name string) kmsg.MetadataResponseTopic {
 
 func (m *move) doctor(c *harness.Cluster, n *harness.Node) {
 	m.must(n.WriteConfig(c.Nodes, filepath.Base(c.Dir), 3, "wal"))
-	out, err := exec.CommandContext(m.ctx, n.Bin, "doctor", "--config", n.ConfFile(), "--set", "topics.adopt=all").CombinedOutput()
+	out, err := exec.CommandContext(m.ctx, n.Bin, "doctor", "--verbose", "--config", n.ConfFile(), "--set", "topics.adopt=all").CombinedOutput()
 	// The test has no network of its own, so it does not cut the clients off. Its transactional producers rest during the restart.
 	refusals := strings.Count("\n"+string(out), "\nerror ")
 	for _, want := range []string{"ids are active: ", "still serves its clients at " + m.addr, "4 topics with", "a transaction is open in payments", "set cluster.id to the broker's"} {

@@ -101,6 +101,6 @@ func noteBypass(cmd *cobra.Command) {
 	}
 	if found := doctor.FindBypass(effective.Config, effective.File); found != nil {
 		cmd.PrintErrln("\nOn this machine:")
-		_ = printFindings(cmd.ErrOrStderr(), found) // the status itself decides the exit code
+		_ = doctor.Print(cmd.ErrOrStderr(), found) // the status itself decides the exit code
 	}
 }

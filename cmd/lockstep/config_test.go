@@ -188,7 +188,7 @@ func TestFindingsShowNoMisplacedSecret(t *testing.T) {
 	_, unread := node.SCRAMKeys(cfg)
 
 	var out strings.Builder
-	err := showFindings(&out, outputJSON, cfg, []doctor.Finding{{Severity: doctor.Error, What: fmt.Sprint(unread)}})
+	err := showFindings(&out, outputJSON, cfg, []doctor.Finding{{Severity: doctor.Error, What: fmt.Sprint(unread)}}, doctor.Print)
 	if !errors.Is(err, errFindings) || !strings.Contains(out.String(), "scram.key_file: open (hidden)") {
 		t.Errorf("%s%v", out.String(), err)
 	}

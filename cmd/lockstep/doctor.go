@@ -4,10 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os/exec"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -21,8 +19,12 @@ import (
 var errFindings = errors.New("errors were found: follow the lines that begin with next, then run doctor again")
 
 const doctorHelp = `Check a node's environment, before the node starts or while it runs. Each finding says what is
-wrong, why it matters and what to do. The exit code is 1 if there is an error, and 0 if there are
-only warnings.
+wrong, why it matters and what to do. Errors come first, then warnings, and then the checks that
+could not be made, which are marked as unknown. The last line counts the passed checks, and
+--verbose lists them. The exit code is 1 if there is an error, and otherwise 0.
+
+To prepare an upgrade, install the new release, and run its doctor on each machine while the old
+nodes still run. Run it again when all nodes are upgraded.
 
 The checks cover likely mistakes in the settings, the broker's settings and quotas, topics from
 before Lockstep, ways to bypass the node, disks and fsync latency, DNS names, peers, ports,
@@ -53,13 +55,15 @@ unless you pass --cut-off and lockstep cut-off can work on this machine.`
 
 func doctorCommand() *cobra.Command {
 	var output string
+	var verbose bool
 	var sets, others []string
 	var running doctor.RunningBroker
+	report := func(w io.Writer, found []doctor.Finding) error { return doctor.PrintReport(w, found, verbose) }
 	cmd := &cobra.Command{
 		Use:     "doctor",
 		Short:   "Check a node's environment, before it starts and while it runs",
 		Long:    doctorHelp,
-		Example: "  sudo lockstep doctor\n  sudo lockstep doctor --command-config client.properties",
+		Example: "  sudo lockstep doctor\n  sudo lockstep doctor --verbose --command-config client.properties",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			effective, err := loadToCheck(cmd, sets)
@@ -70,11 +74,11 @@ func doctorCommand() *cobra.Command {
 			ctx, cancel := interruptible()
 			defer cancel()
 			if found := doctor.CheckFileAccess(ctx, cfg); found != nil {
-				return failed(showFindings(cmd.OutOrStdout(), output, cfg, found))
+				return failed(showFindings(cmd.OutOrStdout(), output, cfg, found, report))
 			}
 			denied := doctor.ExamineUnitRights(ctx, effective)
 			show := func(found []doctor.Finding) error {
-				return showFindings(cmd.OutOrStdout(), output, cfg, append(denied, found...))
+				return showFindings(cmd.OutOrStdout(), output, cfg, append(denied, found...), report)
 			}
 			return examineMachine(ctx, cmd, effective, &running, others, show)
 		},
@@ -87,6 +91,7 @@ func doctorCommand() *cobra.Command {
 		"before the migration, use a super user's")
 	cmd.Flags().BoolVar(&running.WillCutOff, "cut-off", false, "before the migration: assume that lockstep cut-off will stop the "+
 		"broker, as lockstep migrate and move.sh do")
+	cmd.Flags().BoolVarP(&verbose, "verbose", "v", false, "also list the checks that have passed")
 	outputFlag(cmd, &output)
 	return cmd
 }
@@ -121,7 +126,7 @@ func examineMachine(ctx context.Context, cmd *cobra.Command, effective configs.E
 }
 
 // showFindings returns errFindings if one of them is an error.
-func showFindings(w io.Writer, output string, cfg configs.Config, found []doctor.Finding) error {
+func showFindings(w io.Writer, output string, cfg configs.Config, found []doctor.Finding, asText func(io.Writer, []doctor.Finding) error) error {
 	secrets := cfg.Redactor()
 	for i := range found {
 		f := &found[i]
@@ -130,25 +135,11 @@ func showFindings(w io.Writer, output string, cfg configs.Config, found []doctor
 		}
 	}
 
-	if err := printResult(w, output, found, printFindings); err != nil {
+	if err := printResult(w, output, found, asText); err != nil {
 		return err
 	}
 	if doctor.HasErrors(found) {
 		return errFindings
 	}
 	return nil
-}
-
-func printFindings(w io.Writer, found []doctor.Finding) error {
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	for _, f := range found {
-		fmt.Fprintf(t, "%s\t%s\t%s\n", f.Severity, f.Check, f.What)
-		if f.Why != "" {
-			fmt.Fprintf(t, "\t\twhy: %s\n", f.Why)
-		}
-		if f.Next != "" {
-			fmt.Fprintf(t, "\t\tnext: %s\n", f.Next)
-		}
-	}
-	return t.Flush()
 }

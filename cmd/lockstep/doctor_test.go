@@ -13,7 +13,7 @@ func printDoctor(t *testing.T, cfg configs.Config, w io.Writer) {
 	t.Helper()
 	found, err := doctor.Examine(t.Context(), cfg, nil, "")
 	if err == nil {
-		err = printFindings(w, found)
+		err = doctor.Print(w, found)
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -158,7 +158,7 @@ func console(ctx context.Context, cmd *cobra.Command, yes bool) migrate.Console 
 }
 
 func showObstacles(w io.Writer, cfg configs.Config, found []doctor.Finding) error {
-	err := showFindings(w, outputTable, cfg, found)
+	err := showFindings(w, outputTable, cfg, found, doctor.Print)
 	if errors.Is(err, errFindings) {
 		return errors.New("the checks have found errors: follow the lines that begin with next, then run the command again")
 	}

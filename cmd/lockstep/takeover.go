@@ -111,7 +111,7 @@ func showCheck(w io.Writer, found []doctor.Finding, obstacles error, checkOnly b
 	if obstacles != nil {
 		return fmt.Errorf("the broker is not migrated, and serves its clients as before:\n%w", obstacles)
 	}
-	switch err := printFindings(w, found); {
+	switch err := doctor.Print(w, found); {
 	case err != nil:
 		return err
 	case doctor.HasErrors(found):

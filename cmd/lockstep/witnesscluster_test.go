@@ -88,7 +88,7 @@ func TestTwoNodesAndAWitness(t *testing.T) {
 	c.identical()
 	c.checkWitnessMetrics()
 	var examined strings.Builder
-	if err := printFindings(&examined, doctor.ExamineWitness(c.ctx, c.nodes[3].cfg)); !strings.Contains(examined.String(), "node 2 is on this machine") || strings.Contains(examined.String(), "bootstrap_server") {
+	if err := doctor.Print(&examined, doctor.ExamineWitness(c.ctx, c.nodes[3].cfg)); !strings.Contains(examined.String(), "node 2 is on this machine") || strings.Contains(examined.String(), "bootstrap_server") {
 		t.Errorf("doctor: %v\n%s", err, examined.String())
 	}
 

@@ -102,7 +102,7 @@ check_floating() {
   make_machines
   start_floating_cluster
   check_helper_confinement
-  lockstep doctor | grep -E "^\w+ +floating" || true # other findings are about this container
+  lockstep doctor --verbose | grep -E "^\w+ +floating" || true # other findings are about this container
 
   step "machine 3 goes silent"
   check_standing_in

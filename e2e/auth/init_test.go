@@ -103,7 +103,7 @@ func (m *securedMove) tool(name string, args ...string) string {
 // doctor requires that the doctor finds no error. The move goes on if it does.
 func (m *securedMove) doctor(args ...string) string {
 	m.t.Helper()
-	out, err := harness.RunTool(m.ctx, harness.LockstepBinary(m.t), append([]string{"doctor"}, args...)...)
+	out, err := harness.RunTool(m.ctx, harness.LockstepBinary(m.t), append([]string{"doctor", "--verbose"}, args...)...)
 	m.t.Log(out)
 	if err != nil {
 		m.t.Error("the doctor finds errors")

@@ -93,7 +93,7 @@ func startLedger(t *testing.T, python, addr string) (judge func()) {
 func wantDoctorToInsistOnTheCutOff(t *testing.T, n *harness.Node) {
 	for flag, passes := range map[string]bool{"--cut-off=false": false, "--cut-off": true} {
 		said := harness.NewLines()
-		err := harness.CommandTo(said, n.Bin, "doctor", flag, "--config", n.ConfFile(), "--set", "topics.adopt=all").Run()
+		err := harness.CommandTo(said, n.Bin, "doctor", "--verbose", flag, "--config", n.ConfFile(), "--set", "topics.adopt=all").Run()
 		if (err == nil) != passes || !strings.Contains(said.Text(), "are active: ledger-0, ledger-1, ledger-2, ledger-3") {
 			t.Fatalf("doctor %s: %v\n%s", flag, err, said.Text())
 		}

@@ -154,7 +154,7 @@ func (s *site) moveBroker(port int) time.Time {
 
 // doctor reads the broker while it still serves its clients, as the manual's step before the restart does.
 func (s *site) doctor(n *harness.Node) {
-	args := []string{"doctor", "--config", n.ConfFile()}
+	args := []string{"doctor", "--verbose", "--config", n.ConfFile()}
 	for _, setting := range n.Settings {
 		args = append(args, "--set", setting)
 	}

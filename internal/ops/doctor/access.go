@@ -85,8 +85,6 @@ func denyFindings(acl kafkawire.ACL, relay bool) []Finding {
 		Next: "keep that host out of the project's networks, or deny the principal; see docs/start/compose.md#migrate-a-broker-in-a-container"}}
 }
 
-var severityRank = map[Severity]int{Warning: 1, Error: 2}
-
 // locksOut reports whether a problematic host ACL would deny a client behind a node. An ALLOW still works if its host is the
 // node's address (127.0.0.1), or if the same ACL exists for "*".
 func locksOut(acl kafkawire.ACL, all []kafkawire.ACL) bool {

@@ -41,18 +41,37 @@ func accessChecks(cfg configs.Config, set *brokerSet) (checks []Check) {
 		}
 		checks = append(checks, usersCheck(brokers, b.SASL.Username), keyFileCheck(cfg))
 	}
-	if cfg.ClientsLogIn() && !cfg.Admin.HasLogin() {
-		checks = append(checks, openAdminPortCheck(cfg.Admin.Listen))
-	}
-	return checks
+	return append(checks, adminLoginCheck(cfg, set.local.Authorizer))
 }
 
-// openAdminPortCheck is for a node whose clients must log in, while its admin port has no login.
-func openAdminPortCheck(listen string) Check {
-	return Check{"admin login", func(context.Context) []Finding {
-		return []Finding{{Severity: Warning, What: "Kafka clients log in, and the admin port at " + listen + " has no token",
-			Why:  "the port then serves only health checks and metrics, so lockstep status and the other commands are refused",
-			Next: "set admin.token_file on all nodes, and remove admin.insecure: docs/operating/security.md#the-admin-port"}}
+const (
+	adminLoginName   = "admin login"
+	adminLoginAdvice = "set admin.token_file on all nodes, and remove admin.insecure: docs/operating/security.md#the-admin-port"
+)
+
+// adminLoginCheck warns if Kafka clients need a login or an ACL, while the admin port has no login.
+func adminLoginCheck(cfg configs.Config, authorizer func(context.Context) (string, error)) Check {
+	warn := func(protection string) []Finding {
+		return []Finding{{Severity: Warning, What: protection + ", and the admin port at " + cfg.Admin.Listen + " has no token",
+			Why:  "with this release the port then serves only health checks and metrics, so lockstep status and the other commands are refused",
+			Next: adminLoginAdvice}}
+	}
+
+	return Check{adminLoginName, func(ctx context.Context) []Finding {
+		if cfg.Admin.HasLogin() {
+			return ok("the admin port has a login")
+		}
+		if cfg.ClientsLogIn() {
+			return warn("Kafka clients log in")
+		}
+
+		switch class, err := authorizer(ctx); {
+		case err != nil:
+			return unknown(startBrokerAdvice, "the admin port has no token, and it is not known whether the broker has an authorizer: %v", err)
+		case class != "":
+			return warn("the broker has an authorizer")
+		}
+		return ok("the admin port needs no token, because clients do not log in, and the broker has no authorizer")
 	}}
 }
 

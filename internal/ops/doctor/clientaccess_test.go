@@ -1,29 +1,35 @@
 package doctor
 
 import (
-	"slices"
+	"context"
+	"errors"
 	"testing"
 
 	"lockstep/configs"
 )
 
-func TestAdminPortWithoutLoginBesideABrokerWithUsers(t *testing.T) {
+func TestAdminPortWithoutLogin(t *testing.T) {
 	for name, c := range map[string]struct {
 		clientServer string
 		tokenFile    string
-		want         bool
+		authorizer   string
+		errBroker    error
+		want         Severity
 	}{
-		"users and no token": {"127.0.0.1:19094", "", true},
-		"users and a token":  {"127.0.0.1:19094", "admin.token", false},
-		"no users":           {"", "", false},
+		"users and no token":         {clientServer: "127.0.0.1:19094", want: Warning},
+		"users and a token":          {clientServer: "127.0.0.1:19094", tokenFile: "admin.token", want: OK},
+		"an authorizer and no token": {authorizer: "StandardAuthorizer", want: Warning},
+		"an authorizer and a token":  {authorizer: "StandardAuthorizer", tokenFile: "admin.token", want: OK},
+		"a broker that is down":      {errBroker: errors.New("down"), want: Unknown},
+		"nothing to protect":         {want: OK},
 	} {
 		cfg := configs.Default()
 		cfg.Broker.ClientServer = c.clientServer
 		cfg.Admin.TokenFile = c.tokenFile
 
-		checks := accessChecks(cfg, &brokerSet{})
-		if got := slices.ContainsFunc(checks, func(c Check) bool { return c.Name == "admin login" }); got != c.want {
-			t.Errorf("%s: doctor warns: %v, want %v", name, got, c.want)
+		found := adminLoginCheck(cfg, func(context.Context) (string, error) { return c.authorizer, c.errBroker }).Run(t.Context())
+		if len(found) != 1 || found[0].Severity != c.want {
+			t.Errorf("%s: %+v, want %s", name, found, c.want)
 		}
 	}
 }

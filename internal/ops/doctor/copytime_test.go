@@ -15,10 +15,12 @@ func TestTimeToCopySaysWhatItAssumes(t *testing.T) {
 	for want, m := range map[string]Migration{
 		whole.BothWays(0) + ", on a small machine":                 {Topics: []ScannedTopic{half, half}},
 		"about 4.4 h as segment files, or 4.4 h by Produce, at 32": {Topics: []ScannedTopic{{Bytes: 500 << 30}}, CopyRate: 32 << 20},
-		"is not known, because topic a was not":                    {Topics: []ScannedTopic{{Name: "a", Err: errors.New("denied")}}},
 	} {
 		has(t, m.checkCopyTime(), OK, want)
 	}
+
+	unread := &Migration{Topics: []ScannedTopic{{Name: "a", Err: errors.New("denied")}}}
+	has(t, unread.checkCopyTime(), Unknown, "is not known, because topic a was not")
 }
 
 func TestSegmentFindings(t *testing.T) {

@@ -123,6 +123,7 @@ func TestEveryMigrationProblemHasANextStep(t *testing.T) {
 		m := &Migration{Broker: fakeMigratingBroker{}, ClusterID: "old", MaxPartitions: 10, MaxBatchBytes: 1<<31 - 1, NewClusterFile: "new-cluster"}
 		c.edit(m)
 		found := slices.DeleteFunc(runChecks(t.Context(), migrationChecks(m)), func(f Finding) bool { return f.Severity == OK && !strings.Contains(f.What, words) })
+		found = slices.DeleteFunc(found, func(f Finding) bool { return f.Check == "time to copy" && f.Severity == Unknown }) // beside a topic's error
 		if len(found) != 1 || found[0].Severity != c.want || !strings.Contains(found[0].What, words) || (found[0].Next == "") != (c.want == OK) {
 			t.Errorf("%s: %+v", words, found)
 		}

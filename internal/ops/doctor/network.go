@@ -145,7 +145,7 @@ func runningNodeCheck(ask func(ctx context.Context) (*NodeReport, error), ports 
 		}
 		out = slices.Concat(out, reachFindings(report.PeerViews, st.Nodes), witnessFindings(st.Nodes))
 		if report.ReachError != "" {
-			out = append(out, unknown("upgrade the node", "whether other nodes reach this one is not known: %s", report.ReachError)...)
+			out = append(out, unknown("check the node's log", "whether other nodes reach this one is not known: %s", report.ReachError)...)
 		}
 		if out == nil {
 			out = ok("the node runs, and the cluster is healthy")

@@ -90,7 +90,7 @@ func (m *Migration) copyWork() (all *copytime.Work, unread string) {
 func (m *Migration) checkCopyTime() []Finding {
 	w, unread := m.copyWork()
 	if w == nil {
-		return ok("the time is not known, because topic %s was not read to its end", unread)
+		return unknown("resolve the findings about that topic, then run doctor again", "the time is not known, because topic %s was not read to its end", unread)
 	}
 
 	assumed := "on a small machine"
