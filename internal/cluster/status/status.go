@@ -176,7 +176,7 @@ type Replica struct {
 	Applied uint64 `json:"applied_index"`
 	Broker  uint64 `json:"broker_applied_index"` // the last entry that the broker has
 	Trusted uint64 `json:"trusted_index"`        // the last entry that the broker has on disk
-	// Lag is how many entries the broker is behind the highest applied_index of any node.
+	// Lag is how many entries the broker is behind the highest applied index of any node.
 	Lag                uint64 `json:"lag"`
 	announce.LagReport        // as the node itself reports it
 	// Slow is true if the broker has been behind for several seconds.
