@@ -70,7 +70,7 @@ linters:
       - source: '"Raft group '
         linters: [staticcheck]
         text: ST1005
-      - path: ^(cmd|e2e/bench/bare\w+)/
+      - path: ^(cmd|e2e/bench/bare\w+|e2e/waysout/goka)/
         linters: [forbidigo]
         text: fmt\.Print
       - path: ^(proxy/rights|internal|cmd|kafkawire)/|_test\.go$|^e2e/harness/
