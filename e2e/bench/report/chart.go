@@ -92,5 +92,6 @@ func (c *chart) panel(title string, results []result) {
 
 // markCut breaks the current line's bar near its end, by two slanted gaps.
 func (c *chart) markCut() {
-	fmt.Fprintf(&c.body, "<path class=\"cut\" d=\"M%d %dl8 -20m0 20l8 -20\" stroke=\"%s\" stroke-width=\"3\"/>\n", barsFrom+barsWidth-36, c.y+6, paper)
+	const gaps = `<path class="cut" d="M%d %dl8 -20m0 20l8 -20" stroke="%s" stroke-width="3"/>`
+	fmt.Fprintf(&c.body, gaps+"\n", barsFrom+barsWidth-36, c.y+6, paper)
 }
