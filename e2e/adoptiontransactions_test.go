@@ -48,8 +48,8 @@ func TestAdoptionWithTransactions(t *testing.T) {
 	succeeds(t, first.rounds(ctx, 3))
 	leaveNames(c, "second")
 	c.Verify()
-	if out, err := c.Node(3).CLI(ctx, "leave", "--end-transactions"); err != nil || strings.Contains(out, "!") {
-		t.Fatalf("leave --end-transactions: %v\n%s", err, out)
+	if _, err := c.Node(3).HandBack(ctx, true); err != nil {
+		t.Fatal(err)
 	}
 	c.Trusted(ctx)
 	for _, n := range c.Nodes {
@@ -70,8 +70,8 @@ func TestAdoptionWithTransactions(t *testing.T) {
 func leaveNames(c *harness.Cluster, id string) {
 	c.T.Helper()
 	harness.WaitFor(c.T, "leave to name the open transaction", harness.SettleWithin, func(ctx context.Context) error {
-		if out, err := c.Node(2).CLI(ctx, "leave"); err != nil || !strings.Contains(out, `["`+id+`"]`) {
-			return errors.Join(errors.New(out), err)
+		if reports, err := c.Node(2).HandBack(ctx, false); err != nil || !slices.Equal(reports[2].Transactions, []string{id}) {
+			return errors.Join(fmt.Errorf("the reports are %+v", reports), err)
 		}
 		return nil
 	})
@@ -156,7 +156,7 @@ func backupNames(c *harness.Cluster, id string) {
 	c.T.Helper()
 	via := c.Node(2)
 	harness.WaitFor(c.T, "a backup with one open transaction", harness.SettleWithin, func(ctx context.Context) error {
-		out, err := via.CLI(ctx, "backup", "-o", "json")
+		out, err := via.CLI(ctx, "backup", "prepare", "-o", "json")
 		if err != nil {
 			return err
 		}
@@ -180,7 +180,7 @@ func waitFitToAdopt(c *harness.Cluster) {
 			if err != nil {
 				return err
 			}
-			others := slices.DeleteFunc(s.Problems, func(p string) bool { return strings.Contains(p, "an earlier lockstep cluster wrote") })
+			others := slices.DeleteFunc(s.Problems(), func(p string) bool { return strings.Contains(p, "an earlier lockstep cluster wrote") })
 			if err := s.Complete(len(c.Nodes)); err != nil || len(others) > 0 {
 				return errors.Join(fmt.Errorf("node %d says %q", n.ID, others), err)
 			}

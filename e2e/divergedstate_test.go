@@ -97,8 +97,8 @@ func (d *diverging) awaitProblem(at *harness.Node, words string) {
 	d.T.Helper()
 	harness.WaitFor(d.T, words, time.Minute, func(ctx context.Context) error {
 		s, err := at.Status(ctx)
-		if err == nil && (s.Healthy || !strings.Contains(strings.Join(s.Problems, "\n"), words)) {
-			err = fmt.Errorf("healthy: %t, problems: %q", s.Healthy, s.Problems)
+		if err == nil && (s.Healthy || !strings.Contains(strings.Join(s.Problems(), "\n"), words)) {
+			err = fmt.Errorf("healthy: %t, problems: %q", s.Healthy, s.Problems())
 		}
 		return err
 	})

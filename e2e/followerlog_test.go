@@ -61,8 +61,8 @@ func TestFollowersLogStaysBounded(t *testing.T) {
 	load = startForeground(t, c, "more", 2)
 	harness.WaitFor(t, "status names the follower", 2*time.Minute, func(ctx context.Context) error {
 		s, err := c.Node(1).Status(ctx)
-		if err == nil && !strings.Contains(strings.Join(s.Problems, "\n"), "node 2 slows producers") {
-			err = errors.New(strings.Join(s.Problems, "; "))
+		if err == nil && !strings.Contains(strings.Join(s.Problems(), "\n"), "node 2 slows producers") {
+			err = errors.New(strings.Join(s.Problems(), "; "))
 		}
 		return err
 	})

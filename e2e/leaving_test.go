@@ -33,16 +33,13 @@ func TestLeaving(t *testing.T) {
 	group.start(ctx, t, c.Bootstrap())
 	busy := group.member(t, c.Bootstrap())
 	busy.PollRecords(ctx, 1) // it is a member now
-	if out, err := c.Node(2).CLI(ctx, "leave"); err == nil || !strings.Contains(out, `stop their consumers: ["`+oldGroup) {
-		t.Errorf("leave while the group has a member: %v\n%s", err, out)
+	if reports, err := c.Node(2).HandBack(ctx, false); err == nil || !strings.Contains(fmt.Sprint(reports), "["+oldGroup) {
+		t.Errorf("leave while the group has a member: %v\n%+v", err, reports)
 	}
 	busy.Close()
 	harness.WaitFor(t, "every broker to be told", time.Minute, func(ctx context.Context) error {
-		out, err := c.Node(3).CLI(ctx, "leave")
-		if err != nil {
-			return fmt.Errorf("%w\n%s", err, out)
-		}
-		return nil
+		_, err := c.Node(3).HandBack(ctx, false)
+		return err
 	})
 	committed := group.committed
 	for _, n := range c.Nodes {

@@ -160,7 +160,7 @@ func (m *membership) shrink(id int) {
 				return nil
 			}
 		}
-		return fmt.Errorf("node %d does not know: %v", id, s.Problems)
+		return fmt.Errorf("node %d does not know: %v", id, s.Problems())
 	})
 	n.StopProxy(t)
 	c.WaitHealthyWithin(memberStep)

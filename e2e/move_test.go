@@ -173,7 +173,7 @@ func (m *move) grow(c *harness.Cluster) {
 	if err != nil || len(quotas.Entries) != 1 {
 		m.t.Errorf("the quotas of the second broker: %+v, %v", quotas, err)
 	}
-	m.cli(c.Node(1), "backup")
+	m.cli(c.Node(1), "backup", "prepare")
 }
 
 func (m *move) cli(n *harness.Node, args ...string) string {
@@ -186,10 +186,11 @@ func (m *move) cli(n *harness.Node, args ...string) string {
 }
 
 func (m *move) leave(c *harness.Cluster) {
-	m.cli(c.Node(1), "leave")
+	_, err := c.Node(1).HandBack(m.ctx, false)
+	m.must(err)
 	m.must(m.transact(m.idle, "5", kgo.TryCommit)) // the cluster goes on
-	if out := m.cli(c.Node(1), "leave", "--end-transactions"); !strings.Contains(out, "--log-dir") {
-		m.t.Errorf("leave names no fillers:\n%s", out)
+	if reports, err := c.Node(1).HandBack(m.ctx, true); err != nil || reports[1].WithFillers+reports[2].WithFillers == 0 {
+		m.t.Errorf("the nodes name no fillers: %+v, %v", reports, err)
 	}
 	n := c.Node(2)
 	for _, n := range c.Nodes {

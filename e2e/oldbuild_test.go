@@ -68,7 +68,7 @@ func waitLevel(n *harness.Node, t *testing.T, level int) {
 	harness.WaitFor(t, fmt.Sprint("feature level ", level), harness.HealthyWithin, func(ctx context.Context) error {
 		s, err := n.Status(ctx)
 		if err == nil && s.FeatureLevel != level {
-			err = fmt.Errorf("it is %d: %q", s.FeatureLevel, s.Problems)
+			err = fmt.Errorf("it is %d: %q", s.FeatureLevel, s.Problems())
 		}
 		return err
 	})

@@ -95,15 +95,15 @@ func TestSlowBroker(t *testing.T) {
 		begin := time.Now()
 		harness.WaitFor(t, what, 2*time.Minute, func(ctx context.Context) (err error) {
 			if s, err = c.Node(1).Status(ctx); err == nil && !ok(s, slices.Contains(slices.Collect(maps.Values(s.Leaders())), 2)) {
-				err = errors.New(strings.Join(s.Problems, "; "))
+				err = errors.New(strings.Join(s.Problems(), "; "))
 			}
 			return err
 		})
-		t.Logf("%s after %s: %q", what, harness.Ms(time.Since(begin)), s.Problems)
+		t.Logf("%s after %s: %q", what, harness.Ms(time.Since(begin)), s.Problems())
 		return s
 	}
 	slow := func(s *harness.Status, node int) bool {
-		return strings.Contains(strings.Join(s.Problems, "\n"), fmt.Sprintf("the broker of node %d is slow", node))
+		return strings.Contains(strings.Join(s.Problems(), "\n"), fmt.Sprintf("the broker of node %d is slow", node))
 	}
 	acks(20)
 	before := status("node 2 leads", func(s *harness.Status, leads bool) bool { return leads && s.Healthy })

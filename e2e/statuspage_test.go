@@ -201,7 +201,7 @@ func (w *statusPage) agreesWithStatus() {
 	harness.WaitFor(w.t, "the answers of status on the page", time.Minute, func(ctx context.Context) error {
 		out, _ := w.from.CLI(ctx, "status") // exits with 1 unless the cluster is healthy
 		lines := answer.FindAllStringSubmatch(out, -1)
-		if len(lines) < 3 {
+		if len(lines) < 2 {
 			return fmt.Errorf("status says %s", out)
 		}
 

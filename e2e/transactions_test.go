@@ -72,7 +72,7 @@ func TestTransactions(t *testing.T) {
 	}
 	c.Verify()
 	harness.WaitFor(t, "no open transaction in the status", 30*time.Second, func(ctx context.Context) error {
-		out, err := c.Node(2).CLI(ctx, "status")
+		out, err := c.Node(2).CLI(ctx, "status", "--verbose")
 		if err == nil && !strings.Contains(out, "transactions: on, 0 open") {
 			err = errors.New(out)
 		}

@@ -148,7 +148,7 @@ func (c oldCluster) namesBothWays(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	texts := map[string][]string{"status": s.Problems}
+	texts := map[string][]string{"status": s.Problems()}
 	for _, n := range c.Nodes {
 		texts[fmt.Sprint("the log of node ", n.ID)] = n.LogLines("works only beside")
 	}

@@ -244,8 +244,8 @@ func (r *witnessRun) toTheLimit() {
 			}
 		}
 		s, err := r.a.Status(ctx)
-		if err == nil && !strings.Contains(strings.Join(s.Problems, "\n"), "node 2 slows producers") {
-			err = fmt.Errorf("status does not say for which node they wait: %q", s.Problems)
+		if err == nil && !strings.Contains(strings.Join(s.Problems(), "\n"), "node 2 slows producers") {
+			err = fmt.Errorf("status does not say for which node they wait: %q", s.Problems())
 		}
 		if err == nil && acked < witnessLimit/witnessParts/2 {
 			err = fmt.Errorf("only %d bytes are acknowledged", acked)

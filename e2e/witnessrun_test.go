@@ -274,8 +274,8 @@ func (r *witnessRun) says(n *harness.Node, words string) {
 	r.t.Helper()
 	r.await("status to say "+words, func(ctx context.Context) error {
 		s, err := n.Status(ctx)
-		if err == nil && !strings.Contains(strings.Join(s.Problems, "\n"), words) {
-			err = fmt.Errorf("node %d says %q", n.ID, s.Problems)
+		if err == nil && !strings.Contains(strings.Join(s.Problems(), "\n"), words) {
+			err = fmt.Errorf("node %d says %q", n.ID, s.Problems())
 		}
 		return err
 	})

@@ -142,7 +142,7 @@ func (c *inCluster) transact(id int32, value string) {
 // the log end of the topic "plain".
 func excuseAndTrim(t *testing.T) (c *inCluster, written int64) {
 	c = startConfigured(t, 3, smallLogs)
-	c.awaitOutput(1, statusCommand, nil, 0, `  healthy  `, `transactions: on`)
+	c.awaitOutput(1, statusCommand, []string{"--verbose"}, 0, `  healthy  `, `transactions: on`)
 	c.createTopic(1, "plain", 1)
 	c.createTopic(1, "ledger", 1)
 	c.produce(c.client(c.kafka(1)), "plain", "early", 1, 2)

@@ -11,29 +11,24 @@ import (
 	"lockstep/internal/cluster/status"
 )
 
-func TestBareBackupSaysThatItStoredNothing(t *testing.T) {
-	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/members" {
-			_ = json.NewEncoder(w).Encode([]status.Member{{ID: 1}})
-			return
-		}
-		if r.URL.Path != "/leave" || r.URL.Query().Get("backup") != "true" {
-			http.NotFound(w, r)
-			return
-		}
-		_ = json.NewEncoder(w).Encode(map[int32]adopt.LeaveReport{1: {Groups: 2, Offsets: 30}})
-	}))
+// A script for an earlier release must stop, and learn what to run instead.
+func TestBareBackupAndLeaveFail(t *testing.T) {
+	s := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { t.Errorf("the node got %s", r.URL) }))
 	t.Cleanup(s.Close)
-	for _, output := range []string{"table", "json"} {
-		args := []string{"--admin", strings.TrimPrefix(s.URL, "http://"), "-o", output}
-		var said strings.Builder
-		bare := backupCommand()
-		bare.SetErr(&said)
-		got, code, err := runCommand(bare, args...)
-		want, _, _ := runCommand(prepareCommand(), args...)
-		if code != 0 || got != want || !strings.Contains(got, "30") || !strings.HasPrefix(said.String(), "nothing was stored") {
-			t.Errorf("exit %d, %v:\n%s\nwant\n%s\nand it said %q", code, err, got, want, &said)
+
+	for line, want := range map[string]string{
+		"backup":                                    "run lockstep backup prepare",
+		"backup -o json --admin " + s.URL:           "run lockstep backup prepare",
+		"--admin " + s.URL + " backup":              "run lockstep backup prepare",
+		"leave --admin " + s.URL:                    "add --keep-this-broker",
+		"leave --end-transactions --admin " + s.URL: "add --keep-this-broker",
+	} {
+		if _, code, err := runCommand(rootCommand(), strings.Fields(line)...); code != exitUsage || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: exit %d, %v", line, code, err)
 		}
+	}
+	if out, _, _ := runCommand(rootCommand(), "backup"); !strings.Contains(out, "Available Commands") {
+		t.Errorf("backup prints no help:\n%s", out)
 	}
 }
 

@@ -84,7 +84,7 @@ func awaitDrained(ctx context.Context, cmd *cobra.Command, client *admin.Client,
 		return nil
 	}
 
-	unread := seen.print(cmd.OutOrStdout(), textFlag(cmd, "output"))
+	unread := seen.print(cmd.OutOrStdout(), textFlag(cmd, "output"), false)
 	return errors.Join(fmt.Errorf("node %d is drained, but %s: do not stop it yet", id, left), unread)
 }
 

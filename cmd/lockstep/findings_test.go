@@ -77,10 +77,10 @@ func printed(t *testing.T, f finding.Finding) (text, asJSON string) {
 	}
 
 	var table, machine bytes.Buffer
-	if err := seen.print(&table, outputTable); err != nil {
+	if err := seen.print(&table, outputTable, true); err != nil {
 		t.Fatal(err)
 	}
-	if err := seen.print(&machine, outputJSON); err != nil {
+	if err := seen.print(&machine, outputJSON, false); err != nil {
 		t.Fatal(err)
 	}
 	return table.String(), machine.String()

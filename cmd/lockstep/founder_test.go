@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/configs"
+	"lockstep/internal/admin"
+	"lockstep/internal/adopt"
 	"lockstep/internal/sys/watch"
 	"lockstep/internal/testkit/testaddr"
 	"lockstep/internal/testkit/weakbroker"
@@ -83,7 +85,7 @@ func (c founderCluster) waits(why string) {
 func (c founderCluster) waitsAt(id int32, why string) {
 	c.t.Helper()
 	for m := c.nodes[id].app.Monitor(); ; {
-		problems := c.nodes[id].app.Status().Problems
+		problems := new(c.nodes[id].app.Status()).Problems()
 		if slices.ContainsFunc(problems, func(p string) bool { return strings.Contains(p, why) }) {
 			return
 		}
@@ -170,7 +172,11 @@ func TestLoneFounderBeginsAgainAfterLeave(t *testing.T) {
 	c := newFounderCluster(t, 2, moveSettings)
 	c.move()
 	c.produce(c.client(c.kafka(1)), "orders", "in the cluster", 1, 1)
-	c.mustRun(1, "leave")
+	client := admin.NewClient(nil)
+	defer client.Close()
+	if reports, err := client.Leave(t.Context(), c.nodes[1].cfg.Admin.Listen, adopt.LeaveRequest{}); err != nil || !reports[1].IsComplete() {
+		t.Fatalf("POST /leave: %+v, %v", reports, err)
+	}
 	c.loseDataDir()
 	c.led(1, "orders")
 }

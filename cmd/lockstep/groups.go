@@ -24,7 +24,7 @@ func groupsCommand() *cobra.Command {
 also list its members and partitions.
 
 Lag is calculated as in Kafka's tools. A partition without a committed offset has no lag.
-"?" means unknown, and "-" means none. For Raft groups, see lockstep status.`,
+"?" means unknown, and "-" means none. For Raft groups, see lockstep status --verbose.`,
 		Example: `  lockstep groups
   lockstep groups billing -o json`,
 		Args: cobra.MaximumNArgs(1),

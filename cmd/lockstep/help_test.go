@@ -15,7 +15,7 @@ import (
 
 func visibleCommands(parent *cobra.Command) (all []*cobra.Command) {
 	for _, c := range parent.Commands() {
-		if !c.Hidden {
+		if !c.Hidden || slices.Contains(plumbing, c.Name()) {
 			all = append(append(all, c), visibleCommands(c)...)
 		}
 	}
@@ -44,6 +44,18 @@ func TestEveryCommandHasAnExample(t *testing.T) {
 			if err != nil || !strings.HasPrefix(found.CommandPath(), c.CommandPath()) {
 				t.Errorf("%s: the example %q is for %s: %v", c.CommandPath(), line, found.CommandPath(), err)
 			}
+		}
+	}
+}
+
+func TestPlumbingIsNotListedButHasHelp(t *testing.T) {
+	list, _, _ := runCommand(rootCommand(), "--help")
+	for _, name := range []string{"cut-off", "floating", "transfer"} {
+		if strings.Contains(list, "\n  "+name+" ") {
+			t.Errorf("the help lists %s", name)
+		}
+		if own, code, _ := runCommand(rootCommand(), name, "--help"); code != 0 || !strings.Contains(own, "lockstep "+name) {
+			t.Errorf("%s --help: exit %d\n%s", name, code, own)
 		}
 	}
 }

@@ -110,7 +110,7 @@ func TestLeaveRefusesAQuarantinedTopicBeforeItClosesANode(t *testing.T) {
 	c.stop(1)
 	c.produce(c.client(c.nodes[1].cfg.Broker.BootstrapServer), "orders", "direct", 1, 1)
 	c.start(1)
-	for !strings.Contains(strings.Join(c.nodes[1].app.Status().Problems, " "), "quarantines") {
+	for !strings.Contains(strings.Join(new(c.nodes[1].app.Status()).Problems(), " "), "quarantines") {
 		if !watch.Pause(c.ctx, 20*time.Millisecond) {
 			t.Fatal("the direct write is not noticed")
 		}

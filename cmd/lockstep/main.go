@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -63,10 +64,22 @@ configuration.`,
 	addVersionFlag(root)
 	unifyUsage(root)
 	completeAll(root)
+	setPlumbingHidden(root, true)
 	return root
 }
 
 const otherCommands = "Other"
+
+// plumbing are the commands that units, scripts and a few runbooks call. The help does not list them, but they have manual pages.
+var plumbing = []string{"cut-off", "floating", "transfer"}
+
+func setPlumbingHidden(root *cobra.Command, hidden bool) {
+	for _, c := range root.Commands() {
+		if slices.Contains(plumbing, c.Name()) {
+			c.Hidden = hidden
+		}
+	}
+}
 
 // addGroup adds commands under a heading of the help.
 func addGroup(root *cobra.Command, title string, commands ...*cobra.Command) {

@@ -42,11 +42,12 @@ func manCommand() *cobra.Command {
 	return cmd
 }
 
-// writeManual writes one file per visible command. Its output is reproducible.
+// writeManual writes one file for each command that is visible or plumbing. Its output is reproducible.
 func writeManual(root *cobra.Command, dir, format string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
+	setPlumbingHidden(root, false)
 	root.DisableAutoGenTag = true
 	root.InitDefaultCompletionCmd()
 	if format == formatMan {

@@ -66,7 +66,7 @@ func membersHeader(terminal bool) string {
 	if terminal {
 		leads = "LEADS GROUPS"
 	}
-	return "NODE\tSTATE\tALIVE\tRAFT\tINCARNATION\t" + leads + "\tVOTES\tLEARNS\tLAG\tUNSOUND\tPROBLEM"
+	return "NODE\tSTATE\tALIVE\tRAFT\tINCARNATION\t" + leads + "\tVOTES\tLEARNS\tLAG\tINCOMPLETE\tPROBLEM"
 }
 
 func memberState(m *status.Member) string {

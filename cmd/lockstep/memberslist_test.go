@@ -23,13 +23,13 @@ func TestMembersListCountsOnlyWhatIsKnown(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	const want = `NODE  STATE   ALIVE  RAFT  INCARNATION  LEADS  VOTES  LEARNS  LAG  UNSOUND  PROBLEM
-1     member  yes    -     -            0,1    0,1    -       0    0        -
-2     member  no     -     -            -      0,1    -       -    -        down for 20 s
-3     member  yes    -     -            -      0,1    -       7    -        its broker is down
-4     member  yes    -     -            -      -      -       -    -        -
-5     member  no     -     -            -      -      -       -    -        down
-6     gone    no     -     -            -      -      -       -    -        -
+	const want = `NODE  STATE   ALIVE  RAFT  INCARNATION  LEADS  VOTES  LEARNS  LAG  INCOMPLETE  PROBLEM
+1     member  yes    -     -            0,1    0,1    -       0    0           -
+2     member  no     -     -            -      0,1    -       -    -           down for 20 s
+3     member  yes    -     -            -      0,1    -       7    -           its broker is down
+4     member  yes    -     -            -      -      -       -    -           -
+5     member  no     -     -            -      -      -       -    -           down
+6     gone    no     -     -            -      -      -       -    -           -
 `
 	if out.String() != want {
 		t.Errorf("got\n%swant\n%s", &out, want)

@@ -94,7 +94,7 @@ func TestInitMovesAnotherBroker(t *testing.T) {
 				}
 			}
 			c.commitOne(oldAddr, "orders", len(want[0]))
-			for st := c.onFirst("status", "--wait", "1m"); strings.Contains(st, "broker of node 1"); st = c.onFirst("status", "--wait", "1m") {
+			for st := c.onFirst("status", "-v", "--wait", "1m"); strings.Contains(st, "broker of node 1"); st = c.onFirst("status", "-v", "--wait", "1m") {
 				if !watch.Pause(ctx, 100*time.Millisecond) {
 					t.Fatalf("the new broker has the limitations of the old one:\n%s", st)
 				}

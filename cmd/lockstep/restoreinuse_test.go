@@ -114,7 +114,7 @@ func (c *inCluster) valuesUpTo(topic, last string) (values []string, offsets []i
 // Producers, transactions and groups of both protocols run throughout. The groups had not read the deleted topic to its end.
 func TestRecreatedTopicIsRestoredUnderItsClients(t *testing.T) {
 	c := startConfigured(t, 0, withBackup(t, t.TempDir()))
-	c.awaitOutput(2, statusCommand, nil, 0, `backup: complete`, `transactions: on`)
+	c.awaitOutput(2, statusCommand, []string{"--verbose"}, 0, `backup: complete`, `transactions: on`)
 	c.createTopic(1, "orders", 3)
 	old := c.produce(c.client(c.kafka(1)), "orders", "old", 3, 5)
 	c.commit("classic", "orders", 1)

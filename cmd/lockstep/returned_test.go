@@ -17,7 +17,7 @@ func TestVolumesAreMountedAgain(t *testing.T) {
 		t.Skip("long: a cluster whose brokers restart twice")
 	}
 	c := startConfigured(t, 3, smallLogs)
-	c.awaitOutput(1, statusCommand, nil, 0, `  healthy  `, `transactions: on`)
+	c.awaitOutput(1, statusCommand, []string{"--verbose"}, 0, `  healthy  `, `transactions: on`)
 	c.createTopic(1, "ledger", 1)
 	c.transact(1, "early")
 	open := c.client(c.kafka(1), kgo.TransactionalID("open"))
@@ -56,7 +56,7 @@ func TestLossSparesWhatAnotherNodeHas(t *testing.T) {
 		t.Skip("long: a cluster that trims its Raft logs")
 	}
 	c := startConfigured(t, 0, smallLogs)
-	c.awaitOutput(1, statusCommand, nil, 0, `  healthy  `, `transactions: on`)
+	c.awaitOutput(1, statusCommand, []string{"--verbose"}, 0, `  healthy  `, `transactions: on`)
 	for _, topic := range []string{"plain", "ledger", "whole", "ballast"} {
 		c.createTopic(1, topic, 1)
 	}

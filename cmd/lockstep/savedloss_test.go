@@ -25,7 +25,7 @@ func lossWithLongLog(t *testing.T, keeper int32) {
 			cfg.Raft.Log.LogRetainBytes = longLog
 		}
 	})
-	c.awaitOutput(1, statusCommand, nil, 0, `  healthy  `, `transactions: on`)
+	c.awaitOutput(1, statusCommand, []string{"--verbose"}, 0, `  healthy  `, `transactions: on`)
 	for _, topic := range []string{"plain", "ledger", "ballast"} {
 		c.createTopic(1, topic, 1)
 	}

@@ -16,7 +16,7 @@ import (
 // A log that comes with others has the lines that its own stream has. A node leaves out what it could send only in part.
 func TestSmallDigestsEqualTheStreamedOnes(t *testing.T) {
 	c := startInCluster(t)
-	c.awaitOutput(1, statusCommand, nil, 0, `  healthy  `, `transactions: on`)
+	c.awaitOutput(1, statusCommand, []string{"--verbose"}, 0, `  healthy  `, `transactions: on`)
 	c.createTopic(1, "plain", 3)
 	c.createTopic(1, "ledger", 1)
 	producer := c.client(c.kafka(1))

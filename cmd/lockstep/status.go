@@ -52,15 +52,17 @@ func interruptible() (context.Context, context.CancelFunc) {
 // ignoreLimitsVariable stands for --ignore-limits.
 const ignoreLimitsVariable = "LOCKSTEP_IGNORE_LIMITS"
 
-// statusFlags are the flags that decide the exit code of status.
+// statusFlags are the flags that decide the exit code and the output of status.
 type statusFlags struct {
 	adminFlags
 	wait         time.Duration
 	ignoreLimits bool
+	verbose      bool
 }
 
 func (f *statusFlags) add(cmd *cobra.Command) {
 	f.adminFlags.add(cmd)
+	cmd.Flags().BoolVarP(&f.verbose, "verbose", "v", false, "also show the details that need no action, and the tables of nodes and Raft groups")
 	cmd.Flags().DurationVar(&f.wait, "wait", 0, "wait until every node is healthy and every replica is complete, and fail after this time")
 	cmd.Flags().BoolVar(&f.ignoreLimits, "ignore-limits", os.Getenv(ignoreLimitsVariable) == "true",
 		"succeed even if a limit refuses clients; the default with --wait, or with $"+ignoreLimitsVariable+"=true")
@@ -74,6 +76,7 @@ func statusCommand() *cobra.Command {
 		Short: "Show whether records are safe and clients are served, what is wrong, and what to do",
 		Long:  statusHelp,
 		Example: `  lockstep status --wait 5m
+  lockstep status --verbose
   lockstep status --ready --config /etc/lockstep/lockstep.yaml`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -109,7 +112,7 @@ func statusCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&strict, "strict", false, "with --ready: also check that the node can take over from another node "+
 		"(/readyz?strict=true)")
 	configFlag(cmd, "ask the node that this configuration file describes, using its port and certificate instead of --admin")
-	for _, other := range []string{"wait", "output", "ignore-limits"} {
+	for _, other := range []string{"wait", "output", "ignore-limits", "verbose"} {
 		cmd.MarkFlagsMutuallyExclusive("ready", other)
 	}
 	for _, other := range []string{"admin", "admin-ca", "admin-cert", "admin-key"} {
@@ -152,7 +155,7 @@ func showReady(ctx context.Context, client *admin.Client, addr string, strict bo
 
 func (f *statusFlags) showStatus(ctx context.Context, client *admin.Client, w io.Writer) error {
 	seen := anyStatus(ctx, client, f.addrs)
-	if err := seen.print(w, f.output); err != nil {
+	if err := seen.print(w, f.output, f.verbose); err != nil {
 		return err
 	}
 

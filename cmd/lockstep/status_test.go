@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -75,18 +76,21 @@ func runCommand(cmd *cobra.Command, args ...string) (out string, code int, err e
 
 func TestStatusTable(t *testing.T) {
 	st := sampleStatus()
-	out, code, err := runCommand(statusCommand(), "--admin", serveStatus(t, &st))
-	if code != 0 || err != nil {
-		t.Fatalf("exit %d: %v", code, err)
-	}
-	want := `cluster demo  healthy  catalog led by node 1  3/3 nodes, tolerates 1 failure  topics 4  (asked node 2)
+	st.Transactions = status.Transactions{On: true, Open: 2, IDs: 14}
+	st.Floating = []status.FloatingAddress{
+		{Node: 1, Address: netip.MustParseAddr("192.0.2.11"), HeldBy: []int32{1}},
+		{Node: 2, Address: netip.MustParseAddr("192.0.2.12"), HeldBy: []int32{3}}}
+	short := `cluster demo  healthy  catalog led by node 1  3/3 nodes, tolerates 1 failure  topics 4  (asked node 2)
   records: safe: 0 of 9 partitions are under-replicated; each has 3 or more complete replicas
   clients: served: 9 of 9 partitions are online
-  next:    nothing to do
+  floating address: 192.0.2.12 of node 2 is held by node 3
+  backup: none, no node that is up has backup.to
   node 1:  up  version 1.1.0  broker up  disk free 72.0 GiB
   node 2:  up  version -      broker up  disk free -  12 s behind
   node 3:  up  version -      broker up  disk free -  copying, 42%, about 75 s left
-  backup: none, no node that is up has backup.to
+`
+	verbose := short + `  transactions: on, 2 open, 14 transactional ids
+  floating address: 192.0.2.11 of node 1 is held by node 1
 
 NODE  KAFKA              RAFT    BROKER      STATE  INCARNATION  PROBLEM
 1     a:9092             a:7400  up (kafka)  alive  01234567     -
@@ -103,8 +107,11 @@ NODE  RAFT LOG  UNFLUSHED/LIMIT  DISK    COPYING                                
 2     -         -                -       -                                                -
 3     700MiB    3MiB/4096MiB     900MiB  42% of 5 partitions, 32.0MiB/s, about 75 s left  4/9 partitions
 `
-	if out != want {
-		t.Errorf("got\n%s\nwant\n%s", out, want)
+	for flags, want := range map[string]string{"": short, "-v": verbose, "--verbose": verbose} {
+		out, code, err := runCommand(statusCommand(), append(strings.Fields(flags), "--admin", serveStatus(t, &st))...)
+		if code != 0 || out != want {
+			t.Errorf("%q: exit %d, %v; got\n%s\nwant\n%s", flags, code, err, out, want)
+		}
 	}
 }
 
@@ -118,14 +125,14 @@ func TestStatusOfAnUnhealthyCluster(t *testing.T) {
 	if code != exitFailed || !errors.Is(err, errNotHealthy) {
 		t.Errorf("exit %d: %v", code, err)
 	}
-	for _, s := range []string{"NOT HEALTHY", "no catalog leader", "2/3 nodes, tolerates 0 failures", "cause:   node 3 is down", "unreachable  "} {
+	for _, s := range []string{"NOT HEALTHY", "no catalog leader", "2/3 nodes, tolerates 0 failures", "(asked node 2)\n  cause:   node 3 is down"} {
 		if !strings.Contains(out, s) {
 			t.Errorf("no %q in\n%s", s, out)
 		}
 	}
 	out, code, _ = runCommand(statusCommand(), "--admin", closed+","+addr, "-o", "json")
 	var back status.Cluster
-	if err := json.Unmarshal([]byte(out), &back); err != nil || code != exitFailed || back.Problems[0] != st.Problems[0] {
+	if err := json.Unmarshal([]byte(out), &back); err != nil || code != exitFailed || back.Problems()[0] != st.Problems()[0] {
 		t.Errorf("-o json: exit %d, %v\n%s", code, err, out)
 	}
 	st.Nodes[0].Problem = "kept out"

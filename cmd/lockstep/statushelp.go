@@ -1,7 +1,8 @@
 package main
 
 const statusHelp = `Show whether records are safe and clients are served, what is wrong, and what to do next, as one
-node sees it. docs/operating/status.md explains each line and column.
+node sees it. What needs attention comes first. Add --verbose for the other details, such as each
+Raft group's leader and lag. docs/operating/status.md explains each line and column.
 
 The exit code is 1 if the cluster is not healthy: a node is failing, a replica is incomplete, or a
 limit is refusing clients.

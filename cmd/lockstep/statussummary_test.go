@@ -17,13 +17,14 @@ func TestScriptsDoNotTakeTheSummaryForATable(t *testing.T) {
 	st.Nodes[1] = status.Node{ID: 2, Absence: &status.Absence{Seconds: 58, Fault: transport.FaultRefused, Reason: "a\n2 b\x1b[2J"}}
 
 	var out strings.Builder
-	if err := display.Summary(&out, &st); err != nil {
+	if err := display.Status(&out, &st); err != nil {
 		t.Fatal(err)
 	}
 
-	labelled := regexp.MustCompile(`^  (records|clients|cause|next|node \d+): [[:print:]]+\n$`)
+	labelled := regexp.MustCompile(`^  (records|clients|backup|cause|next|node \d+): [[:print:]]+\n$`)
 	searched := regexp.MustCompile(`healthy|HEALTHY|alive|unreachable|leader|follower|tolerates|NODE|!|warning:`)
-	for line := range strings.Lines(out.String()) {
+	_, belowHeadline, _ := strings.Cut(out.String(), "\n")
+	for line := range strings.Lines(belowHeadline) {
 		if !labelled.MatchString(line) || searched.MatchString(line) {
 			t.Errorf("a script may trip over %q", line)
 		}
@@ -40,7 +41,7 @@ func TestTheManualExplainsEveryColumn(t *testing.T) {
 	}
 
 	var out strings.Builder
-	if err := display.Status(&out, new(sampleStatus())); err != nil {
+	if err := display.VerboseStatus(&out, new(sampleStatus())); err != nil {
 		t.Fatal(err)
 	}
 

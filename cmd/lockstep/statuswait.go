@@ -58,12 +58,14 @@ func awaitStatus(ctx context.Context, client *admin.Client, addrs []string, wait
 }
 
 // print writes the status, or returns why there is none.
-func (s *seenStatus) print(w io.Writer, output string) error {
+func (s *seenStatus) print(w io.Writer, output string, verbose bool) error {
 	switch {
 	case s.err != nil:
 		return s.err
 	case output == outputJSON:
 		return writePrintable(w, s.raw)
+	case verbose:
+		return display.VerboseStatus(w, &s.Cluster)
 	}
 	return display.Status(w, &s.Cluster)
 }
@@ -100,7 +102,7 @@ func (f *statusFlags) awaitHealthy(ctx context.Context, client *admin.Client, w,
 		seen = f.withCurrentReports(ctx, client, seen)
 	}
 
-	if err := seen.print(w, f.output); err != nil || left == "" {
+	if err := seen.print(w, f.output, f.verbose); err != nil || left == "" {
 		return err
 	}
 	return fmt.Errorf("%w after --wait %s: %s", errNotHealthy, f.wait, left)

@@ -53,6 +53,5 @@ func healthyStatus() status.Cluster {
 func withFindings(st status.Cluster, findings ...finding.Finding) status.Cluster {
 	st.Healthy = false
 	st.Findings = findings
-	st.Problems, _ = finding.Messages(findings)
 	return st
 }

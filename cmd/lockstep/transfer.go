@@ -27,7 +27,7 @@ Raft group 0 holds the catalog. Its leader coordinates all consumer groups and t
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !cmd.Flags().Changed("group") {
 				if !cmd.Flags().Changed("to") {
-					return errors.New("--group is not set: lockstep status lists the Raft groups")
+					return errors.New("--group is not set: lockstep status --verbose lists the Raft groups")
 				}
 				printWarnings(cmd, []string{"--group is not set, so Raft group 0 moves, and every coordinator with it"})
 			}

@@ -13,6 +13,9 @@ import (
 	"lockstep/proxy"
 )
 
+// nothingToDo matches a status without findings, which would come between these two lines.
+const nothingToDo = `  healthy  .*\n  records: `
+
 func TestLeaderThatNoClientReachesIsNamed(t *testing.T) {
 	var wrong configs.Listener
 	c := startConfigured(t, 3, func(cfg *configs.Config) {
@@ -35,7 +38,7 @@ func TestLeaderThatNoClientReachesIsNamed(t *testing.T) {
 		return partition >= 0
 	})
 	// Status counts a replica of the new topic only after its node has announced it.
-	c.awaitOutput(1, statusCommand, nil, 0, `nothing to do`)
+	c.awaitOutput(1, statusCommand, nil, 0, nothingToDo)
 
 	written := make(chan error, 1)
 	cl := c.client(c.kafka(1), kgo.RetryBackoffFn(func(int) time.Duration { return 200 * time.Millisecond }))
@@ -48,5 +51,5 @@ func TestLeaderThatNoClientReachesIsNamed(t *testing.T) {
 	c.nodes[2].cfg.AdvertisedListeners = c.nodes[2].cfg.Listeners
 	c.start(2)
 	c.must(<-written)
-	c.awaitOutput(1, statusCommand, nil, 0, `  healthy  `, `nothing to do`)
+	c.awaitOutput(1, statusCommand, nil, 0, nothingToDo)
 }

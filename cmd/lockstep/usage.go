@@ -119,6 +119,9 @@ func flagError(cmd *cobra.Command, err error) error {
 	if args := cmd.Flags().Args(); len(args) > 0 && cmd.HasAvailableSubCommands() && cmd.ValidateArgs(args) != nil {
 		return unknownCommand(cmd, args[0])
 	}
+	if cmd.CommandPath() == "lockstep backup" {
+		return fmt.Errorf("%w; %w", err, errBackupWithoutCommand)
+	}
 	if !cmd.Runnable() {
 		return fmt.Errorf("%q needs one of its commands: %s; without one: %w", cmd.CommandPath(), subcommands(cmd), err)
 	}

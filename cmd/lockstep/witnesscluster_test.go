@@ -65,7 +65,7 @@ func (c *inCluster) awaitOutput(id int32, command func() *cobra.Command, args []
 // Two whole nodes and a witness, as applications and operators meet them.
 func TestTwoNodesAndAWitness(t *testing.T) {
 	c := startWithWitness(t, 3)
-	c.awaitOutput(3, statusCommand, nil, 0, `  healthy  .*3/3 nodes, tolerates 1 failure`, `(?m)^3 +- +\S+ +witness +alive`, `transactions: on`)
+	c.awaitOutput(3, statusCommand, []string{"--verbose"}, 0, `  healthy  .*3/3 nodes, tolerates 1 failure`, `(?m)^3 +- +\S+ +witness +alive`, `transactions: on`)
 	c.awaitOutput(3, statusCommand, []string{"--ready"}, 0, `\[\+\]votes ok`)
 	c.awaitHealthy() // node 1 may get the announcements later than the witness
 	c.prints(1, membersListCommand, nil, 0, `(?m)^3 +member,witness `)
@@ -101,7 +101,7 @@ func TestTwoNodesAndAWitness(t *testing.T) {
 	c.awaitOutput(3, statusCommand, nil, 1, `the Raft logs keep what the broker of node 2 is missing`, `tolerates 0 failures`)
 
 	c.awaitOutput(1, membersCommand, []string{"excuse", "2"}, 0)
-	c.awaitOutput(1, statusCommand, nil, 1, `NOT HEALTHY, one copy`, `unreachable, excused`)
+	c.awaitOutput(1, statusCommand, []string{"--verbose"}, 1, `NOT HEALTHY, one copy`, `unreachable, excused`)
 	c.start(2)
 	c.awaitOutput(1, statusCommand, nil, 0, `  healthy  `)
 	c.identical()

@@ -74,7 +74,7 @@ check_standing_in() {
   done
 
   on 9 kcat -b 192.0.2.13:9092 -L >/dev/null || fail "a client that knows only the silent machine does not start"
-  lockstep status | grep "floating address" || true # it is not healthy
+  lockstep status --verbose | grep "floating address" || true # it is not healthy
   ip link set port3 master switch
   eventually "the address goes back" lacks 192.0.2.13
   eventually "the cluster is healthy" lockstep status --wait 20s

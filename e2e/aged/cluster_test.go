@@ -109,7 +109,7 @@ func healed(ctx context.Context, n *harness.Node, t topic, ends []int64) error {
 		return err
 	}
 	if !status.Healthy {
-		return fmt.Errorf("the cluster is not healthy: %.1000s", fmt.Sprint(status.Problems))
+		return fmt.Errorf("the cluster is not healthy: %.1000s", fmt.Sprint(status.Problems()))
 	}
 
 	has, err := brokerEnds(ctx, n, t)

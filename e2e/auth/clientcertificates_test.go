@@ -167,8 +167,8 @@ func waitWarning(n *harness.Node, t *testing.T, part string) {
 	t.Helper()
 	harness.WaitFor(t, "a warning about "+part, 30*time.Second, func(ctx context.Context) error {
 		s, err := n.Status(ctx)
-		if err == nil && (!s.Healthy || !mentions(s.Warnings, part)) {
-			err = fmt.Errorf("problems %q, warnings %q", s.Problems, s.Warnings)
+		if err == nil && (!s.Healthy || !mentions(s.Warnings(), part)) {
+			err = fmt.Errorf("problems %q, warnings %q", s.Problems(), s.Warnings())
 		}
 		return err
 	})

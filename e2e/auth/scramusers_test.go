@@ -155,8 +155,8 @@ func namesDirectUser(c *harness.Cluster, ctx context.Context) {
 	}
 	harness.WaitFor(c.T, "status to name carol", time.Minute, func(ctx context.Context) error {
 		s, err := c.Node(1).Status(ctx)
-		if err == nil && (s.Healthy || !mentions(s.Problems, `"carol"`)) {
-			err = fmt.Errorf("healthy %t, problems %q", s.Healthy, s.Problems)
+		if err == nil && (s.Healthy || !mentions(s.Problems(), `"carol"`)) {
+			err = fmt.Errorf("healthy %t, problems %q", s.Healthy, s.Problems())
 		}
 		return err
 	})

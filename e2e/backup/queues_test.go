@@ -73,8 +73,8 @@ func TestQueueFromAdoptionToLeaving(t *testing.T) {
 	n.Must(t, "restore", "--topic", jobs, "--yes")
 	work(t, "after the restore", n.KafkaAddr(), 4, 6)
 	s.WaitHealthy()
-	if out := n.Must(t, "leave", "-o", "json"); !strings.Contains(out, `"delivered_again":3`) {
-		t.Errorf("leave does not count the three records that come again: %s", out)
+	if reports, err := n.HandBack(t.Context(), false); err != nil || reports[3].Again != 3 {
+		t.Errorf("the node does not count the three records that come again: %+v, %v", reports, err)
 	}
 	for _, n := range s.Nodes {
 		n.StopProxy(t)

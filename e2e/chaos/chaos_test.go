@@ -268,7 +268,7 @@ func (x *chaos) awaitHealth() error {
 				return err
 			}
 			if !s.Healthy {
-				return fmt.Errorf("node %d: %v", n.ID, s.Problems)
+				return fmt.Errorf("node %d: %v", n.ID, s.Problems())
 			}
 			if err := s.Complete(len(x.c.Nodes)); err != nil {
 				return err

@@ -148,6 +148,6 @@ func (x *chaos) blockLog(n *harness.Node) (undo func(), landed func() bool) {
 		ctx, cancel := context.WithTimeout(x.t.Context(), 2*time.Second)
 		defer cancel()
 		s, err := n.Status(ctx)
-		return err == nil && strings.Contains(strings.Join(s.Warnings, "\n"), fmt.Sprintf("node %d: the output of its log is blocked", n.ID))
+		return err == nil && strings.Contains(strings.Join(s.Warnings(), "\n"), fmt.Sprintf("node %d: the output of its log is blocked", n.ID))
 	}
 }

@@ -100,9 +100,12 @@ func (c *copiedCluster) restore() {
 	}
 }
 
-// leave follows the manual, for each of the brokers.
+// leave makes each of the brokers run alone.
 func (c *copiedCluster) leave() {
-	c.untilAccepted(c.Node(1), "leave", "--end-transactions")
+	check(c.T, harness.WaitUntil(c.limited(), 500*time.Millisecond, func(ctx context.Context) error {
+		_, err := c.Node(1).HandBack(ctx, true)
+		return err
+	}))
 	for _, n := range c.Nodes {
 		n.StopProxy(c.T)
 	}

@@ -62,7 +62,9 @@ func TestDeadLettersFromAdoptionToLeaving(t *testing.T) {
 	u.letters("failed", 1, 3)
 
 	c.WaitHealthy()
-	n.Must(t, "leave")
+	if _, err := n.HandBack(t.Context(), false); err != nil {
+		t.Fatal(err)
+	}
 	n.StopProxy(t)
 	u = connect(t, "", n.Broker.Addr())
 	u.rejectOne("4 left")

@@ -66,7 +66,7 @@ func awaitHolders(s *harness.Site, machines []int, want ...int) {
 func awaitStatus(n *harness.Node, t *testing.T, parts ...string) {
 	t.Helper()
 	harness.WaitFor(t, fmt.Sprintf("a status with %q", parts), 30*time.Second, func(ctx context.Context) error {
-		text, _ := n.CLI(ctx, "status") // it fails if the cluster is not healthy
+		text, _ := n.CLI(ctx, "status", "--verbose") // it fails if the cluster is not healthy
 		if slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(text, part) }) {
 			return fmt.Errorf("it says:\n%s", text)
 		}

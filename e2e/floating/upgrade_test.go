@@ -52,8 +52,8 @@ func restartHelpers(s *harness.Site, program string) {
 		signal(syscall.SIGTERM, ofHelper)(s, id)
 		s.StartHelper(id)
 	}
-	harness.Pause(t.Context(), settleWithin/2) // longer than a new helper waits for its node
-	awaitStatus(s.Node(1), t, "  healthy  ", "nothing to do")
+	harness.Pause(t.Context(), settleWithin/2)                              // longer than a new helper waits for its node
+	awaitStatus(s.Node(1), t, "  healthy  ", "(asked node 1)\n  records: ") // no finding comes between these lines
 
 	if err := readError(conn); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("a connection has ended: %v", err)

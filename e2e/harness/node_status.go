@@ -26,15 +26,30 @@ type Status struct {
 	PartitionsNotReady int               `json:"partitions_not_ready"`
 	Healthy            bool              `json:"healthy"`
 	FeatureLevel       int               `json:"feature_level"`
-	Problems           []string          `json:"problems"`
-	Warnings           []string          `json:"warnings"`
 	Findings           []StatusFinding   `json:"findings"`
 }
 
 // StatusFinding is a problem or a warning, or the cause of several.
 type StatusFinding struct {
-	Kind string `json:"kind"`
-	Text string `json:"what"`
+	Kind  string `json:"kind"`
+	Text  string `json:"what"`
+	Level string `json:"level"`
+	Next  string `json:"next"`
+}
+
+// Problems returns the texts of all findings that are not warnings.
+func (s *Status) Problems() []string { return s.texts(false) }
+
+// Warnings returns the texts of all warnings.
+func (s *Status) Warnings() []string { return s.texts(true) }
+
+func (s *Status) texts(ofWarnings bool) (all []string) {
+	for _, f := range s.Findings {
+		if (f.Level == "warning") == ofWarnings {
+			all = append(all, f.Text+"; "+f.Next)
+		}
+	}
+	return all
 }
 
 type NodeStatus struct {

@@ -198,7 +198,7 @@ func (s *site) awaitHealthy() {
 				return err
 			}
 			if !status.Healthy {
-				return errors.New(strings.Join(status.Problems, "; "))
+				return errors.New(strings.Join(status.Problems(), "; "))
 			}
 		}
 		return nil

@@ -236,11 +236,11 @@ func (s *site) expectCleaned(topics ...topic) {
 	}
 }
 
-// leave follows the manual with an open transaction. The broker then serves and takes records by itself.
+// leave ends the cluster with an open transaction. The broker then serves and takes records by itself.
 func (s *site) leave(n *harness.Node) {
 	must(s.T, s.ledger.writer(s.T, s.Bootstrap(), "left-open", s.topicsWith(transactions)).begin(s.limited()))
-	s.await("lockstep leave", func(ctx context.Context) error {
-		_, err := n.CLI(ctx, "leave", "--end-transactions")
+	s.await("the brokers to be ready to run alone", func(ctx context.Context) error {
+		_, err := n.HandBack(ctx, true)
 		return err
 	})
 	for _, node := range s.Nodes {

@@ -117,7 +117,7 @@ func leadersDiskIsSlow(tr *trial) {
 	node, disk := regexp.MustCompile(fmt.Sprintf(`\bnode %d\b`, n.ID)), regexp.MustCompile(`\bdisk\b`)
 	err = harness.WaitUntil(ctx, 200*ms, func(context.Context) error {
 		status := tr.status(n)
-		for _, finding := range slices.Concat(status.Problems, status.Warnings) {
+		for _, finding := range slices.Concat(status.Problems(), status.Warnings()) {
 			if node.MatchString(finding) && disk.MatchString(finding) {
 				tr.t.Log(finding)
 				return nil

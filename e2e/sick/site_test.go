@@ -103,7 +103,7 @@ func (s *site) status(except ...*harness.Node) (status *harness.Status) {
 func (s *site) findings() (all []string) {
 	for _, n := range s.Nodes {
 		if status, err := n.Status(s.T.Context()); err == nil {
-			all = slices.Concat(all, status.Problems, status.Warnings)
+			all = slices.Concat(all, status.Problems(), status.Warnings())
 		}
 	}
 	slices.Sort(all)

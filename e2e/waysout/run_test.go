@@ -104,7 +104,7 @@ func (r *run) startCluster(dir string) {
 
 	if r.noZstd {
 		harness.WaitFor(r.t, "the broker's refusal of zstd", patience, func(ctx context.Context) error {
-			status, err := r.node().CLI(ctx, "status")
+			status, err := r.node().CLI(ctx, "status", "--verbose")
 			if err == nil && !strings.Contains(status, "zstd") {
 				return fmt.Errorf("status says:\n%s", status)
 			}

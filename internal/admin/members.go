@@ -67,7 +67,7 @@ func (s *Server) changeMember(ctx context.Context, q url.Values) ([]string, erro
 	if err != nil {
 		return nil, err
 	}
-	s.cfg.Logger.Info("membership command", "order", q.Get("order"), "node", id)
+	s.cfg.Logger.Info("membership command", "action", q.Get("order"), "node", id)
 
 	given, err := s.checkOtherCluster(ctx, int32(id), q)
 	if err != nil {

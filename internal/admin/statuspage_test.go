@@ -25,13 +25,13 @@ var pageNow = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 // offlineStatus has one of everything that the page can show.
 func offlineStatus() status.Cluster {
 	return status.Cluster{
-		ClusterID: "prod", NodeID: 1, Topics: 7, NotReady: 3, Problems: []string{"node 3 is unreachable"},
+		ClusterID: "prod", NodeID: 1, Topics: 7, NotReady: 3,
 		Findings: []finding.Finding{finding.New(finding.NodeDown, "node 3 is down for 58 s").At(3)},
 		Backup:   &status.Backup{Uploader: 1, Age: 90},
 		Safety:   safety.Report{Tolerates: -1, Total: 12, UnderReplicated: 11},
 		Nodes: []status.Node{
 			{ID: 1, Alive: true, State: status.NodeUp, Version: "v1", Rack: "east", Raft: "node-1:7400", Admin: "node-1:7501",
-				Incarnation: "0123456789abcdef", Kafka: map[string]string{"PLAINTEXT": "kafka-1:9092"}, Coordinators: 16,
+				Incarnation: "0123456789abcdef", Kafka: map[string]string{"PLAINTEXT": "kafka-1:9092"},
 				Broker:   status.Broker{State: "up"},
 				Disk:     &diskspace.Report{Room: 2 << 30, Low: true},
 				Rebuilds: []announce.RebuildStatus{{Topic: "old", Stage: announce.StageFrozen, Reason: "no majority of copies is complete"}},
@@ -190,7 +190,7 @@ func TestStatusPageLinks(t *testing.T) {
 func TestStatusPageEscapes(t *testing.T) {
 	const evil = `"'><script>alert(1)</script><img src=x onerror=alert(2)>`
 	st := offlineStatus()
-	st.ClusterID, st.Problems = evil, []string{evil}
+	st.ClusterID = evil
 	for i := range st.Nodes {
 		n := &st.Nodes[i]
 		n.Rack, n.Raft, n.Version, n.Incarnation, n.Problem = evil, evil, evil, evil, evil

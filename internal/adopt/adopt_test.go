@@ -181,7 +181,7 @@ func TestNewClusterBesideAnEarlierOnesTopics(t *testing.T) {
 		r := clustertest.Running(t, func(c *clustertest.Config) { c.Auto.Foreign, c.Auto.AdoptEvery = held[c.Self], 50*time.Millisecond })
 		m := r.Members[3]
 		problem := func(s status.Cluster) string {
-			for _, p := range s.Problems {
+			for _, p := range s.Problems() {
 				if strings.Contains(p, "an earlier lockstep cluster") {
 					return p
 				}

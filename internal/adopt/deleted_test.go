@@ -36,7 +36,7 @@ func deleteTopics(r *clustertest.Rig, names ...string) {
 
 func warns(text string) func(status.Cluster) bool {
 	return func(s status.Cluster) bool {
-		return slices.ContainsFunc(s.Warnings, func(w string) bool { return strings.Contains(w, text) })
+		return slices.ContainsFunc(s.Warnings(), func(w string) bool { return strings.Contains(w, text) })
 	}
 }
 

@@ -66,7 +66,7 @@ func TestNothingIsCreatedBeforeEveryBrokerIsSurveyed(t *testing.T) {
 			}
 		}
 		refused("orders", kerr.NotController)
-		r.Reports(m, "which broker it waits for", func(s status.Cluster) bool { return strings.Contains(strings.Join(s.Problems, ""), "node 3: ") })
+		r.Reports(m, "which broker it waits for", func(s status.Cluster) bool { return strings.Contains(strings.Join(s.Problems(), ""), "node 3: ") })
 		if !m.Cluster.View().MayLack("any") {
 			t.Error("a topic is unknown before the survey")
 		}
@@ -180,7 +180,7 @@ func TestTakeOver(t *testing.T) {
 			}
 		})
 		m := r.Members[1]
-		r.Reports(m, "that clients wait", func(s status.Cluster) bool { return strings.Contains(strings.Join(s.Problems, ""), "it reads ACLs") })
+		r.Reports(m, "that clients wait", func(s status.Cluster) bool { return strings.Contains(strings.Join(s.Problems(), ""), "it reads ACLs") })
 		enter := func(name string) {
 			id := r.Submit(m.Node, fsm.CatalogGroup, fsm.KindReserveTopic, fsm.ReserveTopic{Name: name}).Topic
 			r.Submit(m.Node, fsm.CatalogGroup, fsm.KindAdoptTopic, fsm.AdoptTopic{Topic: id, Name: name, Groups: clustertest.Groups,
@@ -205,7 +205,7 @@ func TestTakeOver(t *testing.T) {
 			}
 		}
 		r.Reports(m, "what is left", func(s status.Cluster) bool {
-			return strings.Contains(strings.Join(s.Problems, ""), "such as damaged; run lockstep adopt")
+			return strings.Contains(strings.Join(s.Problems(), ""), "such as damaged; run lockstep adopt")
 		})
 	})
 }

@@ -288,7 +288,7 @@ func notServing(ctx context.Context, client *admin.Client, n demoMember, brokers
 
 func spreadAndHealthy(st *status.Cluster, brokers int) error {
 	if !st.Healthy {
-		return errors.New(strings.Join(st.Problems, "; "))
+		return errors.New(strings.Join(st.Problems(), "; "))
 	}
 	leaders := make(map[int32]bool)
 	for _, g := range st.Groups {

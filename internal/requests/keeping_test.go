@@ -72,7 +72,7 @@ func TestConsumerGroupsAtTheirLimit(t *testing.T) {
 		r.Commit("first", offsetOf(topic, 5))
 		m, c := r.Coordinator()
 		r.Reports(m, "the limit", func(s status.Cluster) bool {
-			return !s.Healthy && strings.Contains(fmt.Sprint(s.Problems), fmt.Sprintf("node %d: consumer groups take", m.ID))
+			return !s.Healthy && strings.Contains(fmt.Sprint(s.Problems()), fmt.Sprintf("node %d: consumer groups take", m.ID))
 		})
 		r.Commit("first", offsetOf(topic, 6))
 		done := make(chan int16, 1)
@@ -97,7 +97,7 @@ func TestStatusWarnsOfManyAssignedPartitions(t *testing.T) {
 		c.ModernHeartbeat(&coordinator.ModernHeartbeat{Respond: func(*kmsg.ConsumerGroupHeartbeatResponse) {},
 			ConsumerGroupHeartbeatRequest: &kmsg.ConsumerGroupHeartbeatRequest{Group: "g", SubscribedTopicNames: []string{"orders"}, Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{}}})
 		r.Reports(m, "the warning", func(s status.Cluster) bool {
-			return strings.Contains(fmt.Sprint(s.Warnings), fmt.Sprintf("node %d: the members of all groups have 2 partitions", m.ID))
+			return strings.Contains(fmt.Sprint(s.Warnings()), fmt.Sprintf("node %d: the members of all groups have 2 partitions", m.ID))
 		})
 	})
 }
@@ -110,7 +110,7 @@ func TestFullCatalogTakesNoPartitionsAndNoTransactions(t *testing.T) {
 		r.Commit(strings.Repeat("g", 4000), offsetOf(topic, 5))
 		m, _ := r.Coordinator()
 		r.Reports(m, "the limit", func(s status.Cluster) bool {
-			return strings.Contains(fmt.Sprint(s.Problems), fmt.Sprintf("node %d: the state", m.ID))
+			return strings.Contains(fmt.Sprint(s.Problems()), fmt.Sprintf("node %d: the state", m.ID))
 		})
 		for _, err := range []error{m.Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "new", Partitions: 1}), m.Cluster.CreatePartitions(r.Ctx(), "orders", 2)} {
 			if code, _ := proxy.AsKafkaError(err).Wire(); code != kerr.PolicyViolation.Code {

@@ -157,7 +157,7 @@ func TestRecoveryEndsEveryTransaction(t *testing.T) {
 		r.lastIs(0, "abort")
 		r.is("a commit from before", ended.end(true), kerr.ProducerFenced)
 		r.Reports(r.Members[m.ID], "the outcomes that differ", func(s status.Cluster) bool {
-			all := fmt.Sprint(s.Warnings)
+			all := fmt.Sprint(s.Warnings())
 			return strings.Count(all, "after the recovery") == 1 && strings.Contains(all, "a transaction is aborted in orders/2, and had ended in the catalog")
 		})
 		marked.becomes("CompleteCommit")

@@ -62,7 +62,7 @@ func TestEndIsProposedOnce(t *testing.T) {
 }
 
 func mentions(s status.Cluster, words ...string) bool {
-	return slices.ContainsFunc(words, func(w string) bool { return strings.Contains(strings.Join(s.Problems, "\n"), w) })
+	return slices.ContainsFunc(words, func(w string) bool { return strings.Contains(strings.Join(s.Problems(), "\n"), w) })
 }
 
 // The producer has added the partition by its name.

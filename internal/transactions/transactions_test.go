@@ -85,7 +85,7 @@ func TestEndWaitsForTheBrokers(t *testing.T) {
 		c.at.Cluster.Transactions.AddPartitions(c.TransactionalProducer, []proxy.TopicPartition{r.topic.At(1)}, func(code int16) { next <- code })
 		waiting(1)
 		r.Reports(slow, "the marker that lacks", func(s status.Cluster) bool {
-			return s.Transactions.Open == 1 && slices.ContainsFunc(s.Problems, func(p string) bool { return strings.Contains(p, `"tx" is decided and does not end`) })
+			return s.Transactions.Open == 1 && slices.ContainsFunc(s.Problems(), func(p string) bool { return strings.Contains(p, `"tx" is decided and does not end`) })
 		})
 		r.offsetIs("decided", "[{orders 0 7 0  true}]")
 		if state := c.state(); state != "PrepareCommit" || len(next) > 0 {
@@ -211,7 +211,7 @@ func TestIDsAreForgotten(t *testing.T) {
 		r := start(t, clustertest.Running, func(c *clustertest.Config) { c.Transactions.MaxIDs, c.Transactions.ForgetAfter = 1, 2*time.Second })
 		first, second := r.producer("a", time.Hour), r.producer("b", time.Hour)
 		r.is("the id that made room", first.add(0), kerr.InvalidProducerIDMapping)
-		r.Reports(r.Members[2], "the limit", func(s status.Cluster) bool { return strings.Contains(fmt.Sprint(s.Warnings), "transactions.max_ids") })
+		r.Reports(r.Members[2], "the limit", func(s status.Cluster) bool { return strings.Contains(fmt.Sprint(s.Warnings()), "transactions.max_ids") })
 		second.becomes("")
 	})
 }

@@ -122,7 +122,7 @@ func TestCutLinkIsBridged(t *testing.T) {
 			return v.Coordinator == 1 && v.Controller == 1 && v.Contact == proxy.CatalogOutOfReach && !v.CatalogReady
 		})
 		r.Reports(third, "the link", func(s status.Cluster) bool {
-			return slices.ContainsFunc(s.Problems, func(p string) bool { return strings.Contains(p, "node 1 does not hear node 2") })
+			return slices.ContainsFunc(s.Problems(), func(p string) bool { return strings.Contains(p, "node 1 does not hear node 2") })
 		})
 	})
 }

@@ -30,7 +30,7 @@ func TestStalledLeaderIsNamed(t *testing.T) {
 			r.Sees(m, "another leader", func(s *clientview.Published) bool { return s.Leaders[1] > 0 && s.Leaders[1] != old.ID })
 			r.Reports(m, "the cause", func(s status.Cluster) bool {
 				return strings.Contains(s.Nodes[old.ID-1].Problem, "Raft group 1 has stood still") &&
-					!slices.ContainsFunc(s.Problems, func(p string) bool { return strings.Contains(p, "network") })
+					!slices.ContainsFunc(s.Problems(), func(p string) bool { return strings.Contains(p, "network") })
 			})
 		}
 		_ = end.CloseWithError(io.ErrClosedPipe)

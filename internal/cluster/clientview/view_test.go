@@ -122,7 +122,7 @@ func TestDeadLeaderIsReplacedInTheView(t *testing.T) {
 				return len(p.ISR) == 2 && len(p.Replicas) == 3 && !s.View.Nodes[dead.ID-1].Alive && s.View.Controller != dead.ID
 			})
 			r.Reports(m, "the dead node", func(s status.Cluster) bool {
-				return !s.Healthy && strings.Contains(strings.Join(s.Problems, "\n"), "is unreachable")
+				return !s.Healthy && strings.Contains(strings.Join(s.Problems(), "\n"), "is unreachable")
 			})
 		}
 		r.Start(dead.ID)

@@ -15,7 +15,7 @@ import (
 )
 
 func hasProblem(s status.Cluster, words string) bool {
-	return slices.ContainsFunc(s.Problems, func(p string) bool { return strings.Contains(p, words) })
+	return slices.ContainsFunc(s.Problems(), func(p string) bool { return strings.Contains(p, words) })
 }
 
 // Clients see two nodes, but the witness counts as a replica while it follows and nobody is excused.

@@ -24,7 +24,7 @@ func setAuthorizers(r *clustertest.Rig, with ...int32) {
 func expectAuthorizer(t *testing.T, r *clustertest.Rig, state fsm.Authorizer, healthy bool, says string) {
 	t.Helper()
 	st := r.Members[1].Cluster.Status()
-	text := strings.Join(slices.Concat(st.Problems, st.Warnings), "\n")
+	text := strings.Join(slices.Concat(st.Problems(), st.Warnings()), "\n")
 	if st.Authorizer != state || st.Healthy != healthy || !strings.Contains(text, says) {
 		t.Fatalf("the authorizer is %q, healthy is %t; want %q, %t and %q in:\n%s", st.Authorizer, st.Healthy, state, healthy, says, text)
 	}

@@ -46,7 +46,7 @@ func TestDrainedNodeLeadsNothingAcrossARestart(t *testing.T) {
 		if s, _ := m.Cluster.Published(); !withoutNode2(s) || st.Groups[1].Term != term {
 			t.Errorf("the leaders are %v, and the term went from %d to %d", s.Leaders, term, st.Groups[1].Term)
 		}
-		if !st.Healthy || !st.Nodes[1].Drained || !m.Cluster.Members()[1].Drained || !strings.Contains(strings.Join(st.Warnings, ""), "lockstep undrain 2") {
+		if !st.Healthy || !st.Nodes[1].Drained || !m.Cluster.Members()[1].Drained || !strings.Contains(strings.Join(st.Warnings(), ""), "lockstep undrain 2") {
 			t.Errorf("status: %+v", st)
 		}
 		if err := m.Cluster.Transfer(r.Ctx(), 1, 2); err == nil || !strings.Contains(err.Error(), "lockstep undrain 2") {

@@ -128,7 +128,7 @@ func TestOldClusterIsServedWithoutAMemberThatIsDown(t *testing.T) {
 			r.Start(1, 2)
 			one := r.Members[1]
 			r.Reports(one, "why no client is served", func(s status.Cluster) bool {
-				return strings.Contains(strings.Join(s.Problems, "\n"), "no client is served until the cluster has feature level 14: node 3 is down")
+				return strings.Contains(strings.Join(s.Problems(), "\n"), "no client is served until the cluster has feature level 14: node 3 is down")
 			})
 			if clients := new(one.Cluster.Status()).Summary().Clients; clients.Verdict != "NOT SERVED" {
 				t.Errorf("level %d: status says %+v about clients", level, clients)

@@ -91,7 +91,7 @@ func (r expiryRig) recordInFiles(want bool, ids ...int32) {
 
 func (r expiryRig) statusWarns(want bool) {
 	r.T.Helper()
-	if got := fmt.Sprint(r.Members[1].Cluster.Status().Warnings); strings.Contains(got, "raft.log_max_age") != want {
+	if got := fmt.Sprint(new(r.Members[1].Cluster.Status()).Warnings()); strings.Contains(got, "raft.log_max_age") != want {
 		r.T.Errorf("the warnings are %s, want one about the logs' age: %v", got, want)
 	}
 }

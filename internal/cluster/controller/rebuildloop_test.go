@@ -38,7 +38,7 @@ func TestLongRebuildHoldsUpNoOther(t *testing.T) {
 		})
 		m := r.Members[3]
 		r.Reports(m, "the time left", func(s status.Cluster) bool {
-			return slices.ContainsFunc(s.Problems, func(p string) bool { return strings.Contains(p, "about 60 min left") })
+			return slices.ContainsFunc(s.Problems(), func(p string) bool { return strings.Contains(p, "about 60 min left") })
 		})
 
 		small := r.Create(r.Members[1], "small", 1).ID

@@ -6,25 +6,20 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lockstep/fsm"
 	"lockstep/internal/cluster/announce"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/raft/raftnode"
 )
 
-// Each node's status shows of every other node whether it is up, what it coordinates and what
-// it rebuilds.
+// Each node's status shows of every other node whether it is up, and what it rebuilds.
 func TestStatusTellsOfOtherNodes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := damagedRig(t, nil, nil)
 		asked, other := r.Members[1], r.Members[3]
 		r.Reports(asked, "node 3 with its rebuild", func(s status.Cluster) bool {
-			n, slots := s.Nodes[2], 0
-			for _, n := range s.Nodes {
-				slots += n.Coordinators
-			}
-			return n.State == status.NodeUp && n.Silent >= 0 && n.Silent < 1500*time.Millisecond && slots == fsm.CoordinatorSlots &&
+			n := s.Nodes[2]
+			return n.State == status.NodeUp && n.Silent >= 0 && n.Silent < 1500*time.Millisecond &&
 				len(n.Rebuilds) == 1 && n.Rebuilds[0].Stage == announce.StageRequest && len(s.Rebuilds) == 0
 		})
 		r.Stop(other.ID)

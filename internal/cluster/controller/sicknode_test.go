@@ -87,8 +87,8 @@ func TestStatusBlamesTheDiskAndNotTheBroker(t *testing.T) {
 		watch.Pause(t.Context(), 6*time.Second)
 
 		s := r.Members[2].Cluster.Status()
-		if s.Healthy || len(s.Shown()) != 1 || !shows(&s, finding.DiskStalls) || strings.Contains(strings.Join(s.Problems, " "), "broker of node 1") {
-			t.Errorf("status shows %+v, of %q", s.Shown(), s.Problems)
+		if s.Healthy || len(s.Shown()) != 1 || !shows(&s, finding.DiskStalls) || strings.Contains(strings.Join(s.Problems(), " "), "broker of node 1") {
+			t.Errorf("status shows %+v, of %q", s.Shown(), s.Problems())
 		}
 	})
 }

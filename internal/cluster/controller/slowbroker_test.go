@@ -29,7 +29,7 @@ func TestSlowBrokerHandsOver(t *testing.T) {
 		r.Produce(slow, topic, 0, clustertest.Batch(-1, 0, "late"))
 		r.Sees(other, "another leader", func(s *clientview.Published) bool { return s.Leaders[group] > 0 && s.Leaders[group] != slow.ID })
 		r.Reports(other, "the slow broker", func(s status.Cluster) bool {
-			return !s.Healthy && s.Groups[group].Members[slow.ID-1].Slow && slices.ContainsFunc(s.Problems, func(p string) bool { return strings.Contains(p, "is slow") })
+			return !s.Healthy && s.Groups[group].Members[slow.ID-1].Slow && slices.ContainsFunc(s.Problems(), func(p string) bool { return strings.Contains(p, "is slow") })
 		})
 		r.Until("it may give up entries", func() bool { return slow.Cluster.LagsAsFollower(group) })
 		slow.Applier.Edit(func() { slow.Applier.Stuck = nil })

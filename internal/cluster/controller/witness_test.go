@@ -203,7 +203,7 @@ func TestRebuildBesideAWitness(t *testing.T) {
 			return len(s.Rebuilds) == 1 && s.Rebuilds[0].Reason == "node 1: partition 2: the node does not have this partition yet"
 		})
 		r.Reports(one, "one copy", func(s status.Cluster) bool {
-			return slices.Contains(s.Problems, "one copy: the broker of node 2 has no complete replica of 1 partitions")
+			return slices.Contains(s.Problems(), "one copy: the broker of node 2 has no complete replica of 1 partitions")
 		})
 		one.Applier.Edit(func() { one.Applier.Proofs = proofsOf(0, 0, 0) })
 		r.Until("the rebuild", func() bool { _, rebuilt := rebuildCalls(two.Applier); return slices.Equal(rebuilt, []bool{false}) })

@@ -106,7 +106,7 @@ func TestLiveTopicWithoutItsPartitionsIsReportedUntilItIsDeleted(t *testing.T) {
 		c.topic = c.Create(leader, "t", clustertest.Groups)
 		watch.Pause(t.Context(), 10*time.Second)
 		if s := leader.Cluster.Status(); !s.Healthy {
-			t.Errorf("with a new topic of that name: %q", s.Problems)
+			t.Errorf("with a new topic of that name: %q", s.Problems())
 		}
 	})
 }

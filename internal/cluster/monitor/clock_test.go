@@ -48,7 +48,7 @@ func TestANodeWhoseClockIsOff(t *testing.T) {
 			r.Reports(one, "the clock, and other leaders", func(s status.Cluster) bool {
 				offset := s.Nodes[1].ClockOffset
 				return !s.Healthy && offset != nil && (time.Duration(*offset)*time.Second-by).Abs() < time.Hour &&
-					slices.ContainsFunc(s.Problems, func(p string) bool { return strings.HasPrefix(p, "node 2: its clock is "+words) }) &&
+					slices.ContainsFunc(s.Problems(), func(p string) bool { return strings.HasPrefix(p, "node 2: its clock is "+words) }) &&
 					!slices.ContainsFunc(s.Groups, func(g status.Group) bool { return g.Leader == 2 || g.Leader == 0 })
 			})
 			r.Until("a transfer to it is refused", func() bool {

@@ -62,7 +62,7 @@ func (f *fullFollower) reports(problem string) {
 	f.T.Helper()
 	f.Until(problem, func() bool {
 		s := f.Members[1].Cluster.Status()
-		return slices.ContainsFunc(s.Problems, func(p string) bool { return strings.Contains(p, problem) })
+		return slices.ContainsFunc(s.Problems(), func(p string) bool { return strings.Contains(p, problem) })
 	})
 }
 

@@ -23,7 +23,7 @@ func TestStatusNamesNodesWithOneBroker(t *testing.T) {
 			a.Edit(func() { a.Bound = []topics.Bound{{ID: 1, Name: "orders", UUID: "aa"}} })
 		}
 		r.Reports(r.Members[1], "the shared broker", func(s status.Cluster) bool {
-			return !s.Healthy && strings.Contains(strings.Join(s.Problems, "\n"), "nodes 2 and 3 have the same broker")
+			return !s.Healthy && strings.Contains(strings.Join(s.Problems(), "\n"), "nodes 2 and 3 have the same broker")
 		})
 	})
 }

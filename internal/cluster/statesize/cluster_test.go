@@ -82,7 +82,7 @@ func TestBurstOfProducersStopsAtTheLimit(t *testing.T) {
 			t.Fatalf("%d producers are admitted, with room for %d", n, room)
 		}
 		b.Reports(b.leader, "the limit", func(s status.Cluster) bool {
-			return !s.Healthy && strings.Contains(fmt.Sprint(s.Problems), "new producers must wait")
+			return !s.Healthy && strings.Contains(fmt.Sprint(s.Problems()), "new producers must wait")
 		})
 
 		<-time.After(2 * time.Second)
@@ -115,7 +115,7 @@ func TestOneSmallBudgetOnlyWarns(t *testing.T) {
 			t.Errorf("%d producers are admitted, and %v kept", n, kept)
 		}
 		b.Reports(b.leader, "the warning", func(s status.Cluster) bool {
-			return strings.Contains(fmt.Sprint(s.Warnings), "node 2: the replicated state takes")
+			return strings.Contains(fmt.Sprint(s.Warnings()), "node 2: the replicated state takes")
 		})
 	})
 }

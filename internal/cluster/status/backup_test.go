@@ -35,8 +35,8 @@ func TestBackup(t *testing.T) {
 		other, s := uploader, new(Cluster)
 		c.change(&uploader, &other)
 		s.addBackup(map[int32]*announce.Announcement{1: {Backup: &uploader}, 2: {Backup: &other}}, 1, now)
-		if !strings.HasPrefix(s.Backup.String(), c.line) || len(s.Warnings) != min(1, len(c.warning)) || !strings.Contains(strings.Join(s.Warnings, ""), c.warning) {
-			t.Errorf("%q with %q, want %q with %q", s.Backup, s.Warnings, c.line, c.warning)
+		if !strings.HasPrefix(s.Backup.String(), c.line) || len(s.Warnings()) != min(1, len(c.warning)) || !strings.Contains(strings.Join(s.Warnings(), ""), c.warning) {
+			t.Errorf("%q with %q, want %q with %q", s.Backup, s.Warnings(), c.line, c.warning)
 		}
 	}
 }

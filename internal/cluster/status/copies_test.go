@@ -24,7 +24,7 @@ func TestCopyIsNamedAsTheCause(t *testing.T) {
 
 		var s Cluster
 		s.addSpool(announced[2], announced)
-		if got := strings.Join(append(s.Problems, s.Warnings...), "\n"); !strings.Contains(got, want) {
+		if got := strings.Join(append(s.Problems(), s.Warnings()...), "\n"); !strings.Contains(got, want) {
 			t.Errorf("%q does not say %q", got, want)
 		}
 	}

@@ -6,7 +6,7 @@ import "lockstep/internal/sys/finding"
 func (s *Cluster) AddCauses() {
 	s.addClusterCause()
 	s.addCauses()
-	s.Problems = []string{"a symptom"}
+	s.levels = []finding.Level{finding.Problem} // of a symptom
 	s.conclude()
 }
 

@@ -17,23 +17,23 @@ import (
 // explains reports whether a finding follows from a cause.
 type explains func(finding.Finding) bool
 
-// addCause reports a finding from which others may follow. It has no message, because Problems lists its symptoms.
+// addCause reports a finding from which others may follow. Its symptoms decide health, and the cause itself does not.
 func (s *Cluster) addCause(f finding.Finding, follows explains) {
 	s.Findings = slices.Insert(s.Findings, len(s.causes), s.explained(f))
 	s.causes = append(s.causes, follows)
 }
 
-// addListedCause is like addCause, but also adds the cause's message to Problems or Warnings.
-func (s *Cluster) addListedCause(f finding.Finding, follows explains) {
-	s.addMessage(s.forRole(f))
+// addDecisiveCause is like addCause, for a cause that affects health even if it has no symptom.
+func (s *Cluster) addDecisiveCause(f finding.Finding, follows explains) {
+	s.levels = append(s.levels, f.Level)
 	s.addCause(f, follows)
 }
 
-// add reports a finding, and its message for the readers of Problems and Warnings.
+// add reports a finding that affects health.
 func (s *Cluster) add(f finding.Finding) {
 	f = s.explained(f)
 	s.Findings = append(s.Findings, f)
-	s.addMessage(f)
+	s.levels = append(s.levels, f.Level)
 }
 
 // explained sets f.ExplainedBy if an earlier finding explains f. It raises that cause to the level of f, so that a mild cause cannot
@@ -66,28 +66,12 @@ func (s *Cluster) forRole(f finding.Finding) finding.Finding {
 	return f
 }
 
-func (s *Cluster) addMessage(f finding.Finding) {
-	message := f.String()
-	if isSymptom(f) {
-		message = f.What
-	}
-
-	switch f.Level {
-	case finding.Warning:
-		s.Warnings = append(s.Warnings, message)
-	case finding.Clients:
-		s.Problems = append(s.Problems, message)
-		s.Limits = append(s.Limits, message)
-	default:
-		s.Problems = append(s.Problems, message)
-	}
-}
-
 // conclude decides health, and puts the worst finding first.
 func (s *Cluster) conclude() {
-	s.Healthy = len(s.Problems) == 0
+	s.Healthy = !slices.ContainsFunc(s.levels, func(l finding.Level) bool { return l != finding.Warning })
+	blocked := slices.ContainsFunc(s.levels, finding.Level.BlocksMaintenance)
 	for i := range s.causes {
-		if f := &s.Findings[i]; f.Level.BlocksMaintenance() && len(s.Problems) == len(s.Limits) {
+		if f := &s.Findings[i]; f.Level.BlocksMaintenance() && !blocked {
 			f.Level = finding.Warning // a cause alone never makes the cluster unhealthy
 		}
 	}
@@ -110,15 +94,12 @@ func (s *Cluster) addAnnounced(announced map[int32]*announce.Announcement) {
 		for _, f := range findingsByNode[id] {
 			reporters := slices.DeleteFunc(slices.Clone(ids), func(other int32) bool { return !slices.Contains(findingsByNode[other], f) })
 			own := f.At(id)
-			own.What = "node " + itoa(id) + ": " + f.What
+			own.What = NodeList(reporters) + ": " + f.What
 			if reporters[0] != id {
+				own.What = "node " + itoa(id) + ": " + f.What
 				own.ExplainedBy = f.Kind
 			}
-
 			s.add(own)
-			if reporters[0] == id {
-				s.Findings[len(s.Findings)-1].What = NodeList(reporters) + ": " + f.What
-			}
 		}
 	}
 }
@@ -136,6 +117,26 @@ func because(f finding.Finding, reason string) finding.Finding {
 // Shown returns the findings for the text output, the worst first. It omits those that another finding explains.
 func (s *Cluster) Shown() []finding.Finding {
 	return slices.DeleteFunc(slices.Clone(s.Findings), func(f finding.Finding) bool { return f.ExplainedBy != "" })
+}
+
+// Problems returns the texts of all findings that are not warnings.
+func (s *Cluster) Problems() []string { return s.texts(false) }
+
+// Warnings returns the texts of all warnings.
+func (s *Cluster) Warnings() []string { return s.texts(true) }
+
+// texts leaves out the next step of a symptom, because its cause has a better one.
+func (s *Cluster) texts(ofWarnings bool) (all []string) {
+	for _, f := range s.Findings {
+		switch {
+		case (f.Level == finding.Warning) != ofWarnings:
+		case isSymptom(f):
+			all = append(all, f.What)
+		default:
+			all = append(all, f.String())
+		}
+	}
+	return all
 }
 
 // FirstProblem returns why the cluster is not healthy, or "" if it is. ofNodesOnly omits the problems that only concern clients.

@@ -44,7 +44,7 @@ func TestMissingAuthorizerIsPutBack(t *testing.T) {
 		}
 
 		// An older command line cuts these at the first semicolon.
-		if said := fmt.Sprint(s.Problems, s.Warnings); strings.Contains(said, "authorizer remove") || !s.hasAt(3, finding.AuthorizerMissing) {
+		if said := fmt.Sprint(s.Problems(), s.Warnings()); strings.Contains(said, "authorizer remove") || !s.hasAt(3, finding.AuthorizerMissing) {
 			t.Errorf("in state %q: %s", state, said)
 		}
 	}
@@ -57,7 +57,7 @@ func TestOnlyNodesAndReplicasHoldMaintenance(t *testing.T) {
 	s.add(finding.New(finding.TransactionStuck, "transaction").At(2))
 	s.add(finding.New(finding.ProducersRefused, "disks"))
 	s.conclude()
-	if s.FirstProblem(true) != "" || s.FirstProblem(false) != "limit" || len(s.Limits) != 3 {
+	if s.FirstProblem(true) != "" || s.FirstProblem(false) != "limit" || len(s.Problems()) != 3 {
 		t.Errorf("%+v", s.Findings)
 	}
 

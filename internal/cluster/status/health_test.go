@@ -33,7 +33,7 @@ func TestBusyClusterIsHealthy(t *testing.T) {
 			}
 			watch.Pause(t.Context(), 20*time.Millisecond)
 			if s := lead.Cluster.Status(); !s.Healthy {
-				t.Fatalf("%q", s.Problems)
+				t.Fatalf("%q", s.Problems())
 			}
 		}
 	})

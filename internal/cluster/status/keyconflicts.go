@@ -18,7 +18,7 @@ func (s *Cluster) addKeyConflicts() {
 
 		for _, c := range n.Recovery.Scrub.KeyConflicts {
 			if c.MissingLocally || !s.peerReportsMissingKey(c) {
-				s.addListedCause(keyConflict(n.ID, c, n.Recovery.Scrub.KeyConflictCount), isSymptom)
+				s.addDecisiveCause(keyConflict(n.ID, c, n.Recovery.Scrub.KeyConflictCount), isSymptom)
 				break
 			}
 		}

@@ -18,7 +18,7 @@ func TestJoinedErrorsOfTheBackupStayOnOneLine(t *testing.T) {
 	if !slices.ContainsFunc(s.Findings, func(n finding.Finding) bool {
 		return n.What == "the backup has no new complete point: read: no leader; no store"
 	}) {
-		t.Errorf("%q", s.Warnings)
+		t.Errorf("%q", s.Warnings())
 	}
 }
 
@@ -38,8 +38,8 @@ func TestRejectedNodeIsNotToldToAdopt(t *testing.T) {
 	for problem, want := range map[finding.Reason]int{{}: 1, {Kind: finding.WrongDataDir, Text: "its data_dir is new"}: 0} {
 		var s Cluster
 		s.addFormerTopics(&announce.Announcement{Node: 2, Problem: problem.Text, ProblemKind: problem.Kind, FormerTopics: []string{"orders"}})
-		if len(s.Problems) != want {
-			t.Errorf("with %q: %q", problem, s.Problems)
+		if len(s.Problems()) != want {
+			t.Errorf("with %q: %q", problem, s.Problems())
 		}
 	}
 }

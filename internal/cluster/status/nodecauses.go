@@ -163,7 +163,7 @@ func (s *Cluster) addStuck(n *Node) {
 		if m.stuck != "" {
 			partition, reason, _ := strings.Cut(m.stuck, ": ")
 			f := finding.New(finding.BrokerStuck, "node %d cannot open or connect %s", n.ID, partition).At(n.ID)
-			s.addListedCause(because(f, reason), func(later finding.Finding) bool {
+			s.addDecisiveCause(because(f, reason), func(later finding.Finding) bool {
 				return ofNode(n.ID)(later) || later.Kind == f.Kind && later.Node == n.ID
 			})
 		}

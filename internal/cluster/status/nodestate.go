@@ -3,7 +3,6 @@ package status
 import (
 	"time"
 
-	"lockstep/fsm"
 	"lockstep/internal/cluster/announce"
 )
 
@@ -35,7 +34,7 @@ func nodeState(alive, stopping bool, heard, gone, now time.Time) NodeState {
 }
 
 // addState adds the fields that this node derives, rather than the peer reports.
-func (r *Reporter) addState(n *Node, report *announce.Announcement, coordinator int32) {
+func (r *Reporter) addState(n *Node, report *announce.Announcement) {
 	now := time.Now()
 	heard := r.monitor.Heard(n.ID)
 	n.Silent = -1
@@ -43,7 +42,4 @@ func (r *Reporter) addState(n *Node, report *announce.Announcement, coordinator 
 		n.Silent = now.Sub(heard).Round(time.Millisecond)
 	}
 	n.State = nodeState(n.Alive, report != nil && report.Stopping, heard, r.node.DiedAt(n.ID), now)
-	if n.ID == coordinator {
-		n.Coordinators = fsm.CoordinatorSlots
-	}
 }

@@ -17,7 +17,7 @@ func TestNodesWithOneBroker(t *testing.T) {
 	sharedBrokers := func(announced map[int32]*announce.Announcement) []string {
 		var s Cluster
 		s.addSharedBrokers(announced)
-		return s.Problems
+		return s.Problems()
 	}
 
 	a, b := topics.Bound{ID: 1, Name: "orders", UUID: "aa"}, topics.Bound{ID: 1, Name: "orders", UUID: "bb"}
@@ -39,12 +39,12 @@ func TestFailedFlushIsAProblemForAsLongAsItLasts(t *testing.T) {
 	t.Parallel()
 	var s Cluster
 	s.addRecovery(1, &announce.RecoveryReport{FlushErrors: 3})
-	if len(s.Problems) != 0 {
-		t.Errorf("flushes go well again, and the problems are %q", s.Problems)
+	if len(s.Problems()) != 0 {
+		t.Errorf("flushes go well again, and the problems are %q", s.Problems())
 	}
 	s.addRecovery(1, &announce.RecoveryReport{FlushErrors: 3, Unflushed: true})
-	if len(s.Problems) != 1 {
-		t.Errorf("the newest flush failed, and the problems are %q", s.Problems)
+	if len(s.Problems()) != 1 {
+		t.Errorf("the newest flush failed, and the problems are %q", s.Problems())
 	}
 }
 
@@ -54,7 +54,7 @@ func TestStoppingAndExcusedNodesAreProblems(t *testing.T) {
 	s.addProblems(&Node{ID: 2, Alive: true, State: NodeStopping, Broker: Broker{State: "up"}})
 	s.addSafety(safety.Cluster{Groups: make([]safety.Group, 1), Nodes: []safety.Node{{ID: 1}, {ID: 2}, {ID: 3, Excused: true}, {ID: 4, Witness: true}}}, nil)
 
-	if got := strings.Join(s.Problems, "; "); !strings.HasPrefix(got, "node 2 is stopping; node 3 is excused") {
+	if got := strings.Join(s.Problems(), "; "); !strings.HasPrefix(got, "node 2 is stopping; node 3 is excused") {
 		t.Errorf("problems: %q", got)
 	}
 }
@@ -67,7 +67,7 @@ func TestOnlyOverdueEntriesAreALagProblem(t *testing.T) {
 
 	var s Cluster
 	s.addGroupProblems(&g)
-	if got := strings.Join(s.Problems, "; "); got != "the broker of node 3 lags in Raft group 0" {
+	if got := strings.Join(s.Problems(), "; "); got != "the broker of node 3 lags in Raft group 0" {
 		t.Errorf("problems: %q", got)
 	}
 }

@@ -35,7 +35,7 @@ func TestOneCompleteReplicaToleratesNothing(t *testing.T) {
 			for _, m := range r.Members {
 				s := m.Cluster.Status()
 				if s.Healthy || s.Tolerance().Spare != 0 || s.Safety.UnderReplicated != 1 || !slices.Equal(s.Safety.Partitions[0].Complete, []int32{last.ID}) {
-					t.Errorf("%s, node %d: %+v, problems %q", state, m.ID, s.Safety, s.Problems)
+					t.Errorf("%s, node %d: %+v, problems %q", state, m.ID, s.Safety, s.Problems())
 				}
 				if (len(s.OneCopy) > 0) != (state == replicastate.Copying) {
 					t.Errorf("%s, node %d: one copy: %q", state, m.ID, s.OneCopy)
@@ -99,7 +99,7 @@ func TestUnservedPartitionIsAProblemOnceItHasRecords(t *testing.T) {
 			lead.Applier.Edit(func() { lead.Applier.Unready[fsm.TP{Topic: topic.ID}] = true })
 			r.Settle()
 			if s := r.Members[lead.ID%3+1].Cluster.Status(); s.NotReady != 1 || s.Healthy == written {
-				t.Errorf("with records: %v; %d not ready, problems %q", written, s.NotReady, s.Problems)
+				t.Errorf("with records: %v; %d not ready, problems %q", written, s.NotReady, s.Problems())
 			}
 		})
 	}

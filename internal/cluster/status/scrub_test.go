@@ -14,7 +14,7 @@ func TestOverdueScrubIsAWarning(t *testing.T) {
 	s.addScrub(2, &announce.RecoveryReport{Scrub: repair.ScrubStatus{OldestPassSeconds: 7200}})
 	s.addScrub(3, &announce.RecoveryReport{Scrub: repair.ScrubStatus{OldestPassSeconds: 700_000, Overdue: true}})
 
-	if len(s.Problems) > 0 || len(s.Warnings) != 1 || !strings.Contains(s.Warnings[0], "8 days") {
-		t.Errorf("problems %q, warnings %q", s.Problems, s.Warnings)
+	if len(s.Problems()) > 0 || len(s.Warnings()) != 1 || !strings.Contains(s.Warnings()[0], "8 days") {
+		t.Errorf("problems %q, warnings %q", s.Problems(), s.Warnings())
 	}
 }

@@ -25,8 +25,8 @@ func TestOneLineSaysWhyANodeCopiesByProduce(t *testing.T) {
 		var s Cluster
 		s.addSegments(&Node{ID: 2, Segments: tc.report})
 
-		if got := strings.Join(s.Warnings, "\n"); !regexp.MustCompile(tc.want).MatchString(got) || s.Problems != nil {
-			t.Errorf("%s: warnings %q, problems %q", name, got, s.Problems)
+		if got := strings.Join(s.Warnings(), "\n"); !regexp.MustCompile(tc.want).MatchString(got) || s.Problems() != nil {
+			t.Errorf("%s: warnings %q, problems %q", name, got, s.Problems())
 		}
 	}
 }

@@ -13,7 +13,7 @@ func TestDifferentSettingsAreNamed(t *testing.T) {
 	s.addDifferentSettings(map[int32]*announce.Announcement{
 		1: {Settings: "raft.heartbeat_timeout=5s\nreads=leader"}, 2: {Settings: "raft.heartbeat_timeout=500ms\nreads=leader"},
 		3: {Settings: "raft.heartbeat_timeout=500ms"}, 4: {}})
-	if got := s.Warnings; len(got) != 1 || !strings.HasPrefix(got[0], "raft.heartbeat_timeout differs (5s on node 1, 500ms on node 2, 500ms on node 3)") {
+	if got := s.Warnings(); len(got) != 1 || !strings.HasPrefix(got[0], "raft.heartbeat_timeout differs (5s on node 1, 500ms on node 2, 500ms on node 3)") {
 		t.Errorf("%q", got)
 	}
 }

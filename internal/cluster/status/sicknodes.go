@@ -13,10 +13,10 @@ func (s *Cluster) addDegraded(n *Node) {
 		return f.Node == n.ID && (f.Kind == finding.Lagging || f.Kind == finding.ReplicaIncomplete) && s.lagsForItsDisk(n.ID)
 	}
 	if n.Sync != nil && n.Sync.Slow {
-		s.addListedCause(finding.New(finding.DiskSlow, "the disk of node %d is slow: a write to its data_dir takes %s", n.ID, n.Sync.Usual()).At(n.ID), lag)
+		s.addDecisiveCause(finding.New(finding.DiskSlow, "the disk of node %d is slow: a write to its data_dir takes %s", n.ID, n.Sync.Usual()).At(n.ID), lag)
 	}
 	if n.Sync != nil && n.Sync.StallSeconds > 0 {
-		s.addListedCause(finding.New(finding.DiskStalls, "the disk of node %d stalls: within the last minute a write to its data_dir took %s or more", n.ID, n.Sync.Stall()).At(n.ID), lag)
+		s.addDecisiveCause(finding.New(finding.DiskStalls, "the disk of node %d stalls: within the last minute a write to its data_dir took %s or more", n.ID, n.Sync.Stall()).At(n.ID), lag)
 	}
 	if n.Losses.KeepsFailing() {
 		s.add(finding.New(finding.KeepsFailing, "node %d keeps failing: it has lost leadership %d times, and will not be given leadership for %s",

@@ -48,15 +48,7 @@ type Cluster struct {
 	ClusterID string `json:"cluster_id"` // the id of the cluster
 	NodeID    int32  `json:"node_id"`    // the node that was asked
 	Healthy   bool   `json:"healthy"`    // true if every finding is only a warning
-	// Problems are messages that say why the cluster is not healthy.
-	Problems []string `json:"problems,omitempty"`
-	// Warnings are messages about things that need attention, but do not affect health.
-	Warnings []string `json:"warnings,omitempty"`
-	// Limits are the problems that only concern clients, such as a limit that refuses them.
-	Limits []string `json:"limits,omitempty"`
 	// Findings are everything that needs attention, the worst first.
-	//
-	// Problems, Warnings and Limits hold the messages of the findings.
 	Findings []finding.Finding `json:"findings"`
 	Nodes    []Node            `json:"nodes"`  // the cluster's nodes
 	Groups   []Group           `json:"groups"` // the Raft groups, not the consumer groups
@@ -88,7 +80,8 @@ type Cluster struct {
 	// LeaderChanges are the last 32 leader changes that the asked node has seen since it started, newest first.
 	LeaderChanges []raftnode.LeaderChange `json:"leader_changes,omitempty"`
 
-	causes []explains // causes[i] is the rule of Findings[i]; conclude clears it
+	causes []explains      // causes[i] is the rule of Findings[i]; conclude clears it
+	levels []finding.Level // of the findings that decide health, as they were added
 }
 
 // Node is one member.
@@ -129,10 +122,6 @@ type Node struct {
 	Sync *announce.SyncReport `json:"sync,omitempty"`
 	// Losses is present for a node that has recently lost leadership because of a failure.
 	Losses announce.LossReport `json:"leadership_losses,omitzero"`
-	// Coordinators is above 0 on the node that coordinates the consumer groups.
-	//
-	// Its value there is fsm.CoordinatorSlots.
-	Coordinators int `json:"coordinator_slots"`
 	// Rebuilds are the topics that the node is copying again from its peers, or has to. The list is capped.
 	Rebuilds []announce.RebuildStatus `json:"rebuilds,omitempty"`
 
@@ -234,13 +223,14 @@ func (r *Reporter) describe(published *clientview.Published, announced map[int32
 
 	for _, id := range listed {
 		n := r.nodeStatus(id, announced[id], registered[id])
+		r.addUnregistered(&n, announced, registered, published.View.CatalogReady)
 		why := rejected[id]
 		if n.Problem == "" {
 			n.Problem = why.Text
 			n.ProblemKind = why.Kind
 		}
 		r.addRole(&n, registered[id])
-		r.addState(&n, announced[id], published.View.Coordinator)
+		r.addState(&n, announced[id])
 		n.Absence = r.absence(id, announced)
 		n.Losses = announce.LossesOf(id, announced)
 		if n.Membership == string(fsm.NodeJoining) {
@@ -352,10 +342,6 @@ func (r *Reporter) nodeStatus(id int32, a *announce.Announcement, reg *fsm.Catal
 	n.Segments = a.Segments
 	if a.Clock.WallMs != 0 {
 		n.ClockOffset = new(a.Clock.OffsetSeconds)
-	}
-	if reg == nil && n.Problem == "" {
-		n.Problem = "not in the catalog yet: clients do not see it"
-		n.ProblemKind = finding.NodeUnavailable
 	}
 	if n.Membership == string(fsm.NodeJoining) && n.Problem == "" {
 		n.Problem = "joining: not a voter in every Raft group yet"

@@ -49,7 +49,7 @@ func summarizes(t *testing.T, s status.Cluster, patterns ...string) {
 	for _, p := range patterns {
 		pattern, absent := strings.CutPrefix(p, "!")
 		if regexp.MustCompile(pattern).MatchString(text) == absent {
-			t.Errorf("want %q of\n%sproblems: %q", p, text, s.Problems)
+			t.Errorf("want %q of\n%sproblems: %q", p, text, s.Problems())
 		}
 	}
 }

@@ -26,7 +26,7 @@ func (s *Cluster) addOtherCluster(rejected map[int32]finding.Reason) {
 // addTwoClusters adds a split brain as the cause of every other problem, which hides them. Their advice assumes a single cluster,
 // and following it could lose the other cluster's records.
 func (s *Cluster) addTwoClusters(f finding.Finding) {
-	s.addListedCause(f, func(later finding.Finding) bool { return later.Level != finding.Warning })
+	s.addDecisiveCause(f, func(later finding.Finding) bool { return later.Level != finding.Warning })
 }
 
 // twoClustersSummary is the summary in a split brain. The usual answers assume a single cluster.

@@ -43,7 +43,7 @@ func TestLogWait(t *testing.T) {
 		}
 		s := Cluster{Nodes: []Node{{ID: 1}, {ID: 2}, {ID: 3, Witness: true}}}
 		s.addLogWait(announced)
-		report := strings.Join(s.Problems, "\n")
+		report := strings.Join(s.Problems(), "\n")
 		if c.want == nil && (s.LogWait != nil || report != "") {
 			t.Errorf("%s: %+v, %q", name, s.LogWait, report)
 		}

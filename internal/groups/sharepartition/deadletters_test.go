@@ -60,7 +60,7 @@ func TestDeadLettersThatAreStuckStopDeliveries(t *testing.T) {
 		m.gets(1, "")
 
 		stuck := func(s status.Cluster) bool {
-			said := fmt.Sprint(s.Warnings)
+			said := fmt.Sprint(s.Warnings())
 			return s.Healthy && strings.Contains(said, `2 dead letters of share group "g" are stuck`) && strings.Contains(said, "no room")
 		}
 		w.Reports(w.Members[1], "the stuck letters", stuck)

@@ -173,7 +173,7 @@ func TestNothingIsPassedOverOnTheBrokersWord(t *testing.T) {
 		for range 33 {
 			m.gets(100, "") // the topic is not compacted
 		}
-		w.Reports(w.Members[1], "the partition", func(s status.Cluster) bool { return strings.Contains(fmt.Sprint(s.Problems), "no records of jobs/1") })
+		w.Reports(w.Members[1], "the partition", func(s status.Cluster) bool { return strings.Contains(fmt.Sprint(s.Problems()), "no records of jobs/1") })
 		w.edit(func() { w.compacted, w.reading = true, func() { w.changes.Set(w.changes.Get() + 1) } })
 		m.gets(100, "") // the broker's copy changes under the read
 		w.edit(func() { w.reading = func() {} })

@@ -14,28 +14,13 @@ import (
 	"lockstep/internal/sys/progress"
 )
 
-// Status writes the tables for people.
-func Status(w io.Writer, st *status.Cluster) error {
-	fmt.Fprintln(w, headline(st))
-	if err := Summary(w, st); err != nil {
+// VerboseStatus writes what Status does, the details that need no action, and the tables of nodes, Raft groups and Raft logs.
+func VerboseStatus(w io.Writer, st *status.Cluster) error {
+	if err := Status(w, st); err != nil {
 		return err
 	}
 
-	printUnderReplicated(w, &st.Safety)
-	printProfiles(w, st)
-	printTransactions(w, st.Transactions)
-	printShareGroups(w, st.ShareGroups)
-	for _, a := range st.Floating {
-		fmt.Fprintln(w, "  floating address:", a)
-	}
-	if st.Backup != nil {
-		fmt.Fprintln(w, "  backup:", st.Backup)
-		if b := st.Backup; b.ExcludedCount > 0 {
-			fmt.Fprintln(w, "  not in the backup:", WithoutControls(b.ExcludedText()))
-		}
-	} else {
-		fmt.Fprintln(w, "  backup: none, no node that is up has backup.to")
-	}
+	printDetails(w, st)
 	fmt.Fprintln(w)
 	t := NewTable(w, "NODE\tKAFKA\tRAFT\tBROKER\tSTATE\tINCARNATION\tPROBLEM")
 	for _, n := range st.Nodes {
@@ -94,13 +79,17 @@ func printShareGroups(w io.Writer, s status.ShareGroups) {
 	}
 }
 
-// printTransactions prints nothing while the node does not know whether transactions are on.
-func printTransactions(w io.Writer, t status.Transactions) {
-	switch {
-	case t.On:
+// printDetails writes the facts that Status leaves out.
+func printDetails(w io.Writer, st *status.Cluster) {
+	printProfiles(w, st)
+	if t := st.Transactions; t.On {
 		fmt.Fprintf(w, "  transactions: on, %d open, %d transactional ids\n", t.Open, t.IDs)
-	case t.Reason != "":
-		fmt.Fprintf(w, "  transactions: off, %d open: %s\n", t.Open, t.Reason)
+	}
+	printShareGroups(w, st.ShareGroups)
+	for _, a := range st.Floating {
+		if isWithOwner(a) {
+			fmt.Fprintln(w, "  floating address:", a)
+		}
 	}
 }
 

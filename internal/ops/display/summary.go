@@ -3,6 +3,7 @@ package display
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -10,30 +11,66 @@ import (
 	"lockstep/internal/sys/finding"
 )
 
-// Summary writes the lines below the headline.
+// Status writes the verdict, then what needs attention, the state of the records, the clients and the backup, and a line for
+// each node.
 //
-// Scripts find the tables by their headers, by the empty lines between them, or by a node's id in the first field. So these
-// lines have none of the three: each is indented, and begins with a word.
-func Summary(w io.Writer, st *status.Cluster) error {
-	line := func(label, text string) { fmt.Fprintf(w, "  %-8s %s\n", label+":", WithoutControls(text)) }
+// Scripts find the tables of VerboseStatus by their headers, by the empty lines between them, or by a node's id in the first
+// field. So the lines below the headline have none of the three: each is indented, and begins with a word.
+func Status(w io.Writer, st *status.Cluster) error {
+	fmt.Fprintln(w, headline(st))
 
 	summary := st.Summary()
-	line("records", summary.Records.String())
-	line("clients", summary.Clients.String())
-
 	for _, f := range summary.Findings {
 		label := "cause"
 		if f.Level == finding.Warning {
 			label = "warning"
 		}
-		line(label, f.What)
-		line("next", f.Step())
-	}
-	if len(summary.Findings) == 0 {
-		line("next", "nothing to do")
+		printLine(w, label, f.What)
+		printLine(w, "next", f.Step())
 	}
 
+	printLine(w, "records", summary.Records.String())
+	printUnderReplicated(w, &st.Safety)
+	printLine(w, "clients", summary.Clients.String())
+	printUnusual(w, st)
+	printBackup(w, st)
 	return printNodeLines(w, st)
+}
+
+func printLine(w io.Writer, label, text string) {
+	fmt.Fprintf(w, "  %-8s %s\n", label+":", WithoutControls(text))
+}
+
+// printUnusual writes the states that are no finding, but may explain what clients see.
+func printUnusual(w io.Writer, st *status.Cluster) {
+	if t := st.Transactions; !t.On && t.Reason != "" { // without a reason, the node does not know yet
+		printLine(w, "transactions", fmt.Sprintf("off, %d open: %s", t.Open, t.Reason))
+	}
+	for _, a := range st.Floating {
+		if !isWithOwner(a) {
+			printLine(w, "floating address", a.String())
+		}
+	}
+}
+
+func isWithOwner(a status.FloatingAddress) bool { return slices.Equal(a.HeldBy, []int32{a.Node}) }
+
+// printBackup does not align its text, because scripts search for words such as "backup: complete".
+func printBackup(w io.Writer, st *status.Cluster) {
+	b := st.Backup
+	if b == nil && len(st.Nodes) == 1 {
+		fmt.Fprintln(w, "  backup: none, because backup.to is not set")
+		return
+	}
+	if b == nil {
+		fmt.Fprintln(w, "  backup: none, no node that is up has backup.to")
+		return
+	}
+
+	fmt.Fprintln(w, "  backup:", b)
+	if b.ExcludedCount > 0 {
+		printLine(w, "not in the backup", b.ExcludedText())
+	}
 }
 
 func printNodeLines(w io.Writer, st *status.Cluster) error {

@@ -145,7 +145,7 @@ func (g Goal) checkKept(members []status.Member) error {
 	for _, m := range g.Unlisted(members) {
 		if m.State != stateAwaited && m.State != stateLeaving {
 			return fmt.Errorf("node %d is in the cluster and not in the list, so nothing is changed: list it, or remove it on purpose with lockstep members remove %[1]d; "+
-				"if this is the chart's takeover, keep replicas as the cluster has them", m.ID)
+				"if the chart is migrating a broker, keep replicas as the cluster has them", m.ID)
 		}
 	}
 	return nil

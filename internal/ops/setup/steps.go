@@ -216,25 +216,16 @@ func programFor(config string) string {
 
 func (p *Plan) addSteps(dir string, n Node, folder tree, notes []string) string {
 	w := new(page)
-	flag := ""
 	w.line("%s is the folder of node %d. Its certificates are valid until %s.", shellWord(filepath.Join(dir, n.Folder())), n.ID, folder.validUntil())
-	if n.Witness {
-		flag = " --witness"
-	} else {
+	if !n.Witness {
 		w.brokerLines("--broker-config adds these lines to the file of its broker", filepath.Join(dir, n.Folder(), brokerFile), folder[brokerFile])
 	}
 	w.head("Copy the folder:")
 	w.copy(dir, n, p.programToCopy()...)
 	w.start(p, n)
-	w.head("Then, on a machine of the cluster:")
-	w.command("sudo %s members add %d --address %s%s", p.program(p.Nodes[0]), n.ID, shellWord(p.raftAddress(n)), flag)
-	w.command("sudo %s status --wait 24h", p.program(p.Nodes[0]))
+	w.join(p, dir, n)
 
 	notes = append(notes, fmt.Sprintf("Every firewall, also that of the first machine, must let the nodes reach each other's ports %d and %d.", p.RaftPort, p.AdminPort))
-	if len(p.Nodes) == 2 {
-		notes = append(notes, "A cluster of two stops when either node is down. If a third node is to follow, write its folder too, "+
-			"and run `members add` for both nodes before you start either.")
-	}
 	if n.Floating != nil {
 		notes = append(notes, fmt.Sprintf("Set floating.addresses to [%s] on the other nodes too, and restart lockstep-floating and lockstep on one machine at a time. "+
 			"With TLS, first renew their certificates.", strings.Join(p.floatingEntries(), ", ")))

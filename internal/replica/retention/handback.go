@@ -17,7 +17,7 @@ const takeBackAfter = 10 * time.Minute
 // compareEndsEvery paces the search for new records after takeBackAfter, which visits every partition.
 const compareEndsEvery = time.Minute
 
-// handBack is the state after lockstep backup or leave, in which the brokers apply retention. A restart ends it, too.
+// handBack is the state after lockstep backup prepare or leave, in which the brokers apply retention. A restart ends it, too.
 type handBack struct {
 	mu      sync.Mutex
 	since   time.Time // zero: the leaders apply retention
@@ -61,8 +61,8 @@ func (e *Enforcer) syncBrokerRetention(now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.end(now, e.sumOfEnds) {
-		e.log.Info("the cluster is still in use after lockstep backup or leave, so the leaders apply retention again",
-			"next", "if you stop using lockstep, stop the clients and run lockstep leave again")
+		e.log.Info("the cluster is still in use after lockstep backup prepare or leave, so the leaders apply retention again",
+			"next", "if you stop using lockstep, run lockstep leave --keep-this-broker")
 	}
 	e.cfg.Topics.SetBrokerDeletes(!h.since.IsZero() || broker.KeepsDeletedRecords(e.cfg.Limitations()))
 }

@@ -101,6 +101,6 @@ func (r *Rig) Reports(m *Member, what string, ok func(status.Cluster) bool) {
 	r.T.Helper()
 	if !r.Poll(func() bool { return ok(m.Cluster.Status()) }) {
 		s := m.Cluster.Status()
-		r.T.Fatalf("node %d does not report %s: healthy %v, %q", m.ID, what, s.Healthy, s.Problems)
+		r.T.Fatalf("node %d does not report %s: healthy %v, %q", m.ID, what, s.Healthy, s.Problems())
 	}
 }

@@ -59,7 +59,7 @@ func (r *round) problems() string {
 	var lines []string
 	for _, m := range r.running() {
 		st := m.status()
-		lines = append(lines, fmt.Sprintf("node %s: %+v %q", m, st.Tolerance(), st.Problems))
+		lines = append(lines, fmt.Sprintf("node %s: %+v %q", m, st.Tolerance(), st.Problems()))
 		for _, g := range st.Groups {
 			r.log.Info("simulator", "status-of", m, "group", fmt.Sprintf("%+v", g))
 		}

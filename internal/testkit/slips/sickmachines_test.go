@@ -68,7 +68,7 @@ func (r *sickRound) views() string {
 	for _, m := range r.responsive() {
 		st := m.node.Status()
 		published, _ := m.node.Monitor().Published()
-		lines = append(lines, fmt.Sprintf("node %s: leaders %v %+v %q", m, published.Leaders, st.Tolerance(), st.Problems))
+		lines = append(lines, fmt.Sprintf("node %s: leaders %v %+v %q", m, published.Leaders, st.Tolerance(), st.Problems()))
 	}
 	return strings.Join(lines, "\n")
 }
