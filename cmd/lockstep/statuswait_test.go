@@ -66,7 +66,7 @@ func TestWaitThatRunsOutFails(t *testing.T) {
 
 	for want, st := range map[string]status.Cluster{
 		"node 3 is stopping":   stopping,
-		"has feature level 12": old,
+		"has feature level 13": old,
 		"node 1 restores":      restoring,
 		"node 3 copies 42%":    sampleStatus(),
 	} {
