@@ -70,7 +70,7 @@ func TestTwoNodesAndAWitness(t *testing.T) {
 	c.awaitHealthy() // node 1 may get the announcements later than the witness
 	c.prints(1, membersListCommand, nil, 0, `(?m)^3 +member,witness `)
 	c.prints(1, rebalanceCommand, nil, 1, `node 3 is a witness`)
-	c.prints(3, leaveCommand, nil, 1, `node 3 is a witness, and has no broker`)
+	c.prints(3, prepareCommand, nil, 1, `node 3 is a witness, and has no broker`)
 
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.TimeoutMillis, req.Topics = 30_000, []kmsg.CreateTopicsRequestTopic{{Topic: "t", NumPartitions: 3, ReplicationFactor: 3,
