@@ -2,6 +2,7 @@ package requests_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -15,6 +16,7 @@ import (
 	"lockstep/internal/cluster/statesize"
 	"lockstep/internal/cluster/status"
 	"lockstep/internal/groups/coordinator"
+	"lockstep/internal/sys/finding"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
 )
@@ -72,7 +74,7 @@ func TestConsumerGroupsAtTheirLimit(t *testing.T) {
 		r.Commit("first", offsetOf(topic, 5))
 		m, c := r.Coordinator()
 		r.Reports(m, "the limit", func(s status.Cluster) bool {
-			return !s.Healthy && strings.Contains(fmt.Sprint(s.Problems()), fmt.Sprintf("node %d: consumer groups take", m.ID))
+			return !s.Healthy && hasProblemAt(&s, m.ID, "consumer groups take")
 		})
 		r.Commit("first", offsetOf(topic, 6))
 		done := make(chan int16, 1)
@@ -110,7 +112,7 @@ func TestFullCatalogTakesNoPartitionsAndNoTransactions(t *testing.T) {
 		r.Commit(strings.Repeat("g", 4000), offsetOf(topic, 5))
 		m, _ := r.Coordinator()
 		r.Reports(m, "the limit", func(s status.Cluster) bool {
-			return strings.Contains(fmt.Sprint(s.Problems()), fmt.Sprintf("node %d: the state", m.ID))
+			return hasProblemAt(&s, m.ID, "the state")
 		})
 		for _, err := range []error{m.Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "new", Partitions: 1}), m.Cluster.CreatePartitions(r.Ctx(), "orders", 2)} {
 			if code, _ := proxy.AsKafkaError(err).Wire(); code != kerr.PolicyViolation.Code {
@@ -122,5 +124,12 @@ func TestFullCatalogTakesNoPartitionsAndNoTransactions(t *testing.T) {
 		if code := <-done; code != kerr.CoordinatorLoadInProgress.Code {
 			t.Errorf("AddOffsetsToTxn: code %d", code)
 		}
+	})
+}
+
+// hasProblemAt reports whether a node has a problem with these words. The text may name other nodes with the same problem too.
+func hasProblemAt(s *status.Cluster, node int32, words string) bool {
+	return slices.ContainsFunc(s.Findings, func(f finding.Finding) bool {
+		return f.Node == node && f.Level != finding.Warning && strings.Contains(f.What, words)
 	})
 }
