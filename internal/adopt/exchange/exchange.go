@@ -293,7 +293,7 @@ func (e *Exchange) Finish(ctx context.Context) (a Result, _ error) {
 	if !a.proceed(e.compare(ctx, &a, old)) {
 		return a, nil
 	}
-	if _, err := e.cfg.Cluster.ExchangeReadiness(ctx); !a.proceed(err) || !a.proceed(e.cfg.Cluster.VerifyOwnReplicas(ctx, e.cfg.Broker.LogEnd)) || !a.proceed(e.cfg.Access.Complete()) {
+	if !a.proceed(e.checkComplete(ctx)) {
 		return a, nil
 	}
 	if now := e.cfg.Health(); !now.Up || !now.Since.Equal(h.Since) {
@@ -311,4 +311,15 @@ func (e *Exchange) Finish(ctx context.Context) (a Result, _ error) {
 	a.Warnings = append(a.Warnings, e.checkLogDirs(ctx)...)
 	e.cfg.Logger.Info("the broker was exchanged", "old", old.Kind, "new", h.Kind)
 	return a, e.removeNote()
+}
+
+// checkComplete returns why the new broker does not have everything yet.
+func (e *Exchange) checkComplete(ctx context.Context) error {
+	if _, err := e.cfg.Cluster.ExchangeReadiness(ctx); err != nil {
+		return err
+	}
+	if err := e.cfg.Cluster.VerifyOwnReplicas(ctx, e.cfg.Broker.LogEnd); err != nil {
+		return err
+	}
+	return e.cfg.Access.Complete()
 }

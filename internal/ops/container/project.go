@@ -278,8 +278,10 @@ func (b *Broker) CheckOtherServices(settings kafkaconf.Properties) (notes []stri
 			notes = append(notes, fmt.Sprintf("The service %q shares the broker's network namespace. "+
 				"Start it again after the migration, with docker compose up --detach.", s.Name))
 		}
-		if names := []string{s.Name, s.ContainerName, s.Hostname}; !slices.ContainsFunc(s.Volumes, func(v types.ServiceVolumeConfig) bool { return v.Source != "" && !v.ReadOnly }) &&
-			slices.ContainsFunc(metadataHosts(settings), func(host string) bool { return host != "" && slices.Contains(names, host) }) {
+		names := []string{s.Name, s.ContainerName, s.Hostname}
+		hasMetadata := slices.ContainsFunc(metadataHosts(settings), func(host string) bool { return host != "" && slices.Contains(names, host) })
+		hasVolume := slices.ContainsFunc(s.Volumes, func(v types.ServiceVolumeConfig) bool { return v.Source != "" && !v.ReadOnly })
+		if hasMetadata && !hasVolume {
 			notes = append(notes, fmt.Sprintf("The service %q has the broker's metadata on no named volume. After docker compose down "+
 				"the broker would not start: replace the broker with exchange.sh before you run that command.", s.Name))
 		}

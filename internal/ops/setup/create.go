@@ -351,7 +351,9 @@ func (p *Plan) advice(b *Broker) (notes []string) {
 	}
 	for _, l := range p.Listeners {
 		notes = append(notes, p.advertisedNote(l)...)
-		if _, advertised := p.addresses(p.Nodes[0], l); p.Moved && len(p.Nodes) > 1 && !p.floats() && advertised.String() != (kafkaconf.Endpoint{Host: p.Nodes[0].Name, Port: l.published()}).String() {
+		_, advertised := p.addresses(p.Nodes[0], l)
+		byName := kafkaconf.Endpoint{Host: p.Nodes[0].Name, Port: l.published()}
+		if p.Moved && len(p.Nodes) > 1 && !p.floats() && advertised.String() != byName.String() {
 			notes = append(notes, fmt.Sprintf("Node 1 advertises %s as %s, like the broker. The other nodes advertise their names: edit "+
 				"advertised_listeners if clients know them by other names.", l.nodeName(), advertised))
 		}

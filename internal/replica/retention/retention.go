@@ -122,7 +122,10 @@ func (e *Enforcer) Run(ctx context.Context) {
 
 // Findings returns the warnings for lockstep status. Any goroutine may call it.
 func (e *Enforcer) Findings() (warnings []finding.Finding) {
-	if defaults, known := e.cfg.Defaults(); known && defaults[kafkaconfig.RetentionMs] == "" && e.cfg.Limitations() != nil && !broker.DeletesByItself(e.cfg.Limitations()) {
+	defaults, known := e.cfg.Defaults()
+	limitations := e.cfg.Limitations()
+	lacksDefault := known && defaults[kafkaconfig.RetentionMs] == ""
+	if lacksDefault && limitations != nil && !broker.DeletesByItself(limitations) {
 		warnings = append(warnings, finding.New(finding.TopicDefaults, "no broker reports its log.retention.ms, so topics without their own retention.ms keep their records for ever").
 			WithNext("allow lockstep's user to describe the broker's configs"))
 	}
