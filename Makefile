@@ -213,6 +213,7 @@ docs: ## what is generated: docs/cli, the reference tables of the manual, and th
 	$(GO) test ./internal/sys/finding -run '^TestKindsPage$$' -write-page
 	$(GO) test ./internal/admin -run '^TestStatusJSONPage$$' -write-page
 	$(GO) test ./cmd/lockstep -run '^Test(Metrics|Alerts)Page$$' -write-page
+	$(GO) test ./internal/testkit/treetest -run '^TestReadmePageHasTheRanges$$' -write-page
 	sed -i -E 's/^(version|appVersion): .*/\1: $(subst ~,-,$(VERSION))/' deploy/helm/lockstep/Chart.yaml
 	cp deploy/prometheus/lockstep.rules.yml deploy/helm/lockstep/files
 	rm -rf docs/cli
