@@ -191,7 +191,7 @@ func alterTopicAt(t *testing.T, ctx context.Context, addr, topic string, want in
 	res.ResourceType, res.ResourceName = kmsg.ConfigResourceTypeTopic, topic
 	for name, value := range config {
 		cfg := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-		cfg.Name, cfg.Value = name, kmsg.StringPtr(value)
+		cfg.Name, cfg.Value = name, new(value)
 		res.Configs = append(res.Configs, cfg)
 	}
 	req.Resources = append(req.Resources, res)

@@ -147,8 +147,7 @@ func TestBrokersThatDiffer(t *testing.T) {
 
 // kafkaCode is the error code that a client was told, 0 if none.
 func kafkaCode(err error) int16 {
-	var ke *kerr.Error
-	if errors.As(err, &ke) {
+	if ke, ok := errors.AsType[*kerr.Error](err); ok {
 		return ke.Code
 	}
 	return 0
@@ -247,7 +246,7 @@ func alterResource(ctx context.Context, t *testing.T, addr string, kind kmsg.Con
 	res.ResourceType, res.ResourceName = kind, name
 	for name, value := range config {
 		cfg := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-		cfg.Name, cfg.Value = name, kmsg.StringPtr(value)
+		cfg.Name, cfg.Value = name, new(value)
 		res.Configs = append(res.Configs, cfg)
 	}
 	req.Resources = append(req.Resources, res)

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -163,9 +164,7 @@ func (g *consumers) observe(ctx context.Context) {
 		}
 		g.mu.Lock()
 		atLeast := make(map[int32]int64, len(g.atLeast))
-		for p, o := range g.atLeast {
-			atLeast[p] = o
-		}
+		maps.Copy(atLeast, g.atLeast)
 		g.mu.Unlock()
 		ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 		node, err := findCoordinator(ctx, g.c, g.group)

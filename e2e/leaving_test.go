@@ -5,6 +5,7 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
 	"time"
@@ -72,9 +73,7 @@ func TestLeaving(t *testing.T) {
 		}
 		harness.ProduceAll(t, harness.NewHistory(topic), []string{addr}, "direct", partitions, each)
 		at := &oldReaders{a: a, committed: map[int32]int64{}}
-		for p, o := range committed {
-			at.committed[p] = o
-		}
+		maps.Copy(at.committed, committed)
 		at.goOn(ctx, t, []string{addr}, map[int32]int64{0: 2 * each, 1: 2 * each, 2: 2 * each})
 	}
 }

@@ -89,7 +89,7 @@ func overloadTopic(t *testing.T, c *harness.Cluster, topic string) {
 	rt := kmsg.NewCreateTopicsRequestTopic()
 	rt.Topic, rt.NumPartitions, rt.ReplicationFactor = topic, overloadPartitions, 3
 	for key, value := range map[string]string{"retention.bytes": "268435456", "segment.bytes": "67108864", "file.delete.delay.ms": "1000"} {
-		rt.Configs = append(rt.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: kmsg.StringPtr(value)})
+		rt.Configs = append(rt.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: new(value)})
 	}
 	req.Topics = append(req.Topics, rt)
 	resp, err := harness.RawCall[*kmsg.CreateTopicsResponse](t.Context(), c.Node(1).KafkaAddr(), req)

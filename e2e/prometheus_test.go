@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"os"
@@ -217,9 +218,7 @@ func (a alert) series() series {
 	if a.of != nil {
 		s["instance"] = a.of.AdminAddr()
 	}
-	for name, value := range a.labels {
-		s[name] = value
-	}
+	maps.Copy(s, a.labels)
 	return s
 }
 

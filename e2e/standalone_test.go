@@ -26,7 +26,7 @@ type aloneRun struct{ gapRun }
 func TestTheBrokerGoesOnAlone(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 7*time.Minute)
 	defer cancel()
-	r := &aloneRun{gapRun: gapRun{t: t, ctx: ctx}}
+	r := &aloneRun{t: t, ctx: ctx}
 	harness.NewClusterWith(t, harness.ClusterOpts{Begin: 1, Seed: r.seed,
 		Settings: func(*harness.Node) []string { return []string{"topics.adopt=all", "groups.offsets_retention=24h"} },
 		Prepare: func(_ *testing.T, n *harness.Node) {

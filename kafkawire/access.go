@@ -85,7 +85,7 @@ func (q Quota) String() string {
 		case NameDefault:
 			text.WriteString(" the default " + part.kind)
 		case NameGiven:
-			text.WriteString(fmt.Sprintf(" %s %.100q", part.kind, part.name))
+			fmt.Fprintf(&text, " %s %.100q", part.kind, part.name)
 		}
 	}
 	return text.String()

@@ -111,7 +111,7 @@ func (c *cutting) take(records []byte, from int64) error {
 		records = rest
 		previous = r.offsetDelta
 		offset := c.of.BaseOffset() + r.offsetDelta
-		first := c.of.BaseOffset() + r.offsetDelta
+		first := offset
 		if offset < from && len(rest) > 0 {
 			continue
 		}

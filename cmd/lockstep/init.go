@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/internal/ops/container"
+	"lockstep/internal/ops/cutoff"
 	"lockstep/internal/ops/setup"
 )
 
@@ -73,7 +74,7 @@ func writeFolders(cmd *cobra.Command, o setup.Options, source setup.Source) erro
 		o.Source.InUse = setup.PortInUse
 	}
 	if source.File == "" && !source.Offline && source.Kind == "" {
-		source.File = setup.FindBrokerFile(ctx, source.Address)
+		source.File = cutoff.FindBrokerFile(ctx, source.Address)
 		if source.File != "" {
 			fmt.Fprintf(cmd.OutOrStdout(), "The broker's file is %q.\n", source.File)
 		}

@@ -45,7 +45,7 @@ func checkUnitsExist(cmd *cobra.Command, folder string) error {
 		return nil
 	}
 	if _, err := user.LookupGroup("lockstep"); err != nil && !cmd.Flags().Changed("group") {
-		return fmt.Errorf("nothing is changed, because %s\nThen run this command again. If you start the node in another way, pass its --group", advice)
+		return fmt.Errorf("nothing is changed, because %s\nThen run this command again. If you start the node in another way, pass its --group, for example --group root", advice)
 	}
 	cmd.PrintErrln("warning:", advice)
 	return nil

@@ -122,7 +122,7 @@ func reportEnd(cmd *cobra.Command, err error) int {
 		text += fmt.Sprintln("next:", next)
 	}
 	if _, ok := errors.AsType[*failure](err); !ok {
-		text = text + fmt.Sprintf("see %s --help\n", cmd.CommandPath())
+		text += fmt.Sprintf("see %s --help\n", cmd.CommandPath())
 		code = exitUsage
 	}
 	cmd.PrintErr(text)

@@ -145,7 +145,7 @@ func deleteAs(ctx context.Context, cl *kgo.Client, topic string) error {
 	req.TimeoutMillis = 20_000
 	req.TopicNames = []string{topic}
 	t := kmsg.NewDeleteTopicsRequestTopic()
-	t.Topic = kmsg.StringPtr(topic)
+	t.Topic = new(topic)
 	req.Topics = append(req.Topics, t)
 	resp, err := req.RequestWith(ctx, cl)
 	if err != nil {
@@ -172,7 +172,7 @@ func alterAs(ctx context.Context, cl *kgo.Client, topic string) error {
 	res := kmsg.NewIncrementalAlterConfigsRequestResource()
 	res.ResourceType, res.ResourceName = kmsg.ConfigResourceTypeTopic, topic
 	cfg := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-	cfg.Name, cfg.Value = "retention.ms", kmsg.StringPtr("900000000")
+	cfg.Name, cfg.Value = "retention.ms", new("900000000")
 	res.Configs = append(res.Configs, cfg)
 	req.Resources = append(req.Resources, res)
 	resp, err := req.RequestWith(ctx, cl)

@@ -119,7 +119,7 @@ func readNumbered(k *harness.Contestant, ctx context.Context, t *testing.T, topi
 
 // runningAlready reads BENCH_BESIDE.
 func runningAlready(t *testing.T) (all []*harness.Contestant) {
-	for _, entry := range strings.Fields(os.Getenv("BENCH_BESIDE")) {
+	for entry := range strings.FieldsSeq(os.Getenv("BENCH_BESIDE")) {
 		f := strings.SplitN(entry, ":", 3)
 		if len(f) < 3 {
 			t.Fatalf("BENCH_BESIDE has %q, want name:copies:addresses", entry)

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -256,9 +257,7 @@ func (l *load) brokersHold(ctx context.Context, nodes []*harness.Node) error {
 	want := map[string]map[int32]int64{}
 	for topic, ends := range l.ends {
 		want[topic] = map[int32]int64{}
-		for p, end := range ends {
-			want[topic][p] = end
-		}
+		maps.Copy(want[topic], ends)
 	}
 	l.mu.Unlock()
 	for _, n := range nodes {

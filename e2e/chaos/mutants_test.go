@@ -86,7 +86,7 @@ var mutantCases = []mutantCase{
 		m.sendUntil(3)
 		defer m.isolate(leader)()
 		other := m.newLeader(leader)
-		for rounds := 0; rounds < 10; rounds++ {
+		for range 10 {
 			if m.send(other, time.Second) == 0 { // it lost its office at once
 				other = m.newLeader(leader)
 			}

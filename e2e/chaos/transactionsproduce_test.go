@@ -269,7 +269,7 @@ type copier struct {
 
 // copy starts one. The successor of a static member gets its partitions without a rebalance.
 func (x *transactions) copy(id string, static bool) {
-	c := &copier{writer: writer{x: x, id: id, timeout: transactionTimeout}, static: static}
+	c := &copier{x: x, id: id, timeout: transactionTimeout, static: static}
 	x.copying = true
 	x.expect(copiersGroup)
 	plans := []plan{commits, {commit: true, delayEnd: true}, aborts, commits, commits, {delayEnd: true}, commits, commits}

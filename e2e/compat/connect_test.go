@@ -57,9 +57,7 @@ func (j connectJob) worker(r *compatRun, more map[string]string) map[string]stri
 		"key.converter": "org.apache.kafka.connect.json.JsonConverter", "value.converter": "org.apache.kafka.connect.json.JsonConverter",
 		"offset.flush.interval.ms": "10000",
 	}
-	for key, value := range more {
-		config[key] = value
-	}
+	maps.Copy(config, more)
 	return config
 }
 

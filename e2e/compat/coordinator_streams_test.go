@@ -156,7 +156,7 @@ func (s *lossStreams) count(ctx context.Context, sent int) error {
 		}
 	}
 	for i := range sent {
-		for _, word := range strings.Fields(streamsLines(i, i+1)[0][1]) {
+		for word := range strings.FieldsSeq(streamsLines(i, i+1)[0][1]) {
 			want[word]++
 		}
 	}

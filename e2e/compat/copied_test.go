@@ -75,7 +75,7 @@ func newLogReaders(t *testing.T, chosen *regexp.Regexp) (readers []*logReader) {
 		if !chosen.MatchString(cl.id()) {
 			continue
 		}
-		r := &logReader{session: session{cl: cl}, fromKafka: map[readKey]compatEvent{}, allowed: map[knownDifference]int{}}
+		r := &logReader{cl: cl, fromKafka: map[readKey]compatEvent{}, allowed: map[knownDifference]int{}}
 		t.Cleanup(func() { check(t, r.close()) })
 		readers = append(readers, r)
 	}

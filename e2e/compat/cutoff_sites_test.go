@@ -102,25 +102,25 @@ func secureSite(t *testing.T) (harness.SiteOpts, steadySettings) {
 	const user, logins, open = "app", "127.0.0.1:19093", "127.0.0.1:19094"
 	ca := testcert.NewCA(t, "clients")
 
-	o := harness.SiteOpts{Floating: secureAddresses, Advertised: secureNames}
-	o.Witness = true
-	o.Prepare = func(t *testing.T, n *harness.Node) {
-		if n.Witness {
-			return
-		}
+	o := harness.SiteOpts{Floating: secureAddresses, Advertised: secureNames,
+		Witness: true,
+		Prepare: func(t *testing.T, n *harness.Node) {
+			if n.Witness {
+				return
+			}
 
-		cert := ca.Issue(t, "node", func(c *x509.Certificate) { c.DNSNames = []string{secureNames[1], secureNames[2]} })
-		n.Settings = append(n.Settings, "listener_security_protocol_map=APPS:SASL_SSL", "ssl.cert_file="+cert.CertFile, "ssl.key_file="+cert.KeyFile,
-			"broker.client_server="+logins, "broker.client_security_protocol=SASL_PLAINTEXT", "broker.listeners=PLAINTEXT://"+open)
+			cert := ca.Issue(t, "node", func(c *x509.Certificate) { c.DNSNames = []string{secureNames[1], secureNames[2]} })
+			n.Settings = append(n.Settings, "listener_security_protocol_map=APPS:SASL_SSL", "ssl.cert_file="+cert.CertFile, "ssl.key_file="+cert.KeyFile,
+				"broker.client_server="+logins, "broker.client_security_protocol=SASL_PLAINTEXT", "broker.listeners=PLAINTEXT://"+open)
 
-		b := n.Broker
-		b.Settings = append(b.Settings,
-			fmt.Sprintf("listeners=PLAINTEXT://%s,CONTROLLER://%s,APPS://%s,OPEN://%s", b.Addr(), b.Machine.Addr(b.ControllerPort), logins, open),
-			fmt.Sprintf("advertised.listeners=PLAINTEXT://%s,APPS://%s,OPEN://%s", b.Addr(), logins, open),
-			"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,APPS:SASL_PLAINTEXT,OPEN:PLAINTEXT",
-			"listener.name.apps.sasl.enabled.mechanisms=PLAIN",
-			fmt.Sprintf("listener.name.apps.plain.sasl.jaas.config=%s required user_%s=%[2]q;", plainModule, user))
-	}
+			b := n.Broker
+			b.Settings = append(b.Settings,
+				fmt.Sprintf("listeners=PLAINTEXT://%s,CONTROLLER://%s,APPS://%s,OPEN://%s", b.Addr(), b.Machine.Addr(b.ControllerPort), logins, open),
+				fmt.Sprintf("advertised.listeners=PLAINTEXT://%s,APPS://%s,OPEN://%s", b.Addr(), logins, open),
+				"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,APPS:SASL_PLAINTEXT,OPEN:PLAINTEXT",
+				"listener.name.apps.sasl.enabled.mechanisms=PLAIN",
+				fmt.Sprintf("listener.name.apps.plain.sasl.jaas.config=%s required user_%s=%[2]q;", plainModule, user))
+		}}
 
 	return o, steadySettings{
 		java: []string{"security.protocol=SASL_SSL", "sasl.mechanism=PLAIN", "ssl.truststore.type=PEM", "ssl.truststore.location=" + ca.CertFile,

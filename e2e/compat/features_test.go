@@ -336,7 +336,7 @@ func rawTopic(ctx context.Context, addr, topic string) (*kmsg.MetadataResponse, 
 	req.SetVersion(9)
 	req.AllowAutoTopicCreation = false
 	tp := kmsg.NewMetadataRequestTopic()
-	tp.Topic = kmsg.StringPtr(topic)
+	tp.Topic = new(topic)
 	req.Topics = append(req.Topics, tp)
 	resp, err := harness.RawCall[*kmsg.MetadataResponse](ctx, addr, req)
 	if err != nil {
@@ -374,7 +374,7 @@ func createConfigured(ctx context.Context, addr, topic string, partitions int32,
 	tp.Topic, tp.NumPartitions, tp.ReplicationFactor = topic, partitions, 3
 	for pair := range slices.Chunk(config, 2) {
 		c := kmsg.NewCreateTopicsRequestTopicConfig()
-		c.Name, c.Value = pair[0], kmsg.StringPtr(pair[1])
+		c.Name, c.Value = pair[0], new(pair[1])
 		tp.Configs = append(tp.Configs, c)
 	}
 	req.Topics = append(req.Topics, tp)

@@ -28,7 +28,7 @@ const (
 var nodeIDs = []int{1, 2, 3}
 
 func siteOpts() harness.SiteOpts {
-	return harness.SiteOpts{ClusterOpts: harness.ClusterOpts{Embedded: true}, Floating: harness.FloatingIPv4}
+	return harness.SiteOpts{Embedded: true, Floating: harness.FloatingIPv4}
 }
 
 // ipVersion has the floating addresses of one version of IP. With IPv6 the machines need addresses in 2001:db8::/64.

@@ -122,7 +122,7 @@ func (k *Contestant) Topic(ctx context.Context, name string, partitions int) err
 	rt := kmsg.NewCreateTopicsRequestTopic()
 	rt.Topic, rt.NumPartitions, rt.ReplicationFactor = name, int32(partitions), k.Copies
 	for key, value := range k.Config {
-		rt.Configs = append(rt.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: kmsg.StringPtr(value)})
+		rt.Configs = append(rt.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: new(value)})
 	}
 	req.Topics = append(req.Topics, rt)
 	resp, err := req.RequestWith(ctx, cl)
@@ -135,7 +135,7 @@ func (k *Contestant) Topic(ctx context.Context, name string, partitions int) err
 	return WaitUntil(ctx, 100*time.Millisecond, func(ctx context.Context) error {
 		meta := kmsg.NewPtrMetadataRequest()
 		mt := kmsg.NewMetadataRequestTopic()
-		mt.Topic = kmsg.StringPtr(name)
+		mt.Topic = new(name)
 		meta.Topics = append(meta.Topics, mt)
 		resp, err := meta.RequestWith(ctx, cl)
 		if err != nil {

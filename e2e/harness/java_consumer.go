@@ -6,6 +6,7 @@ import (
 	"context"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -79,11 +80,11 @@ func RecordsSeen(all []string, producer string) int {
 
 // CommittedAfterLast tells whether a commit succeeded after the last record.
 func CommittedAfterLast(all []string) bool {
-	for i := len(all) - 1; i >= 0; i-- {
-		if all[i] == "committed" {
+	for _, a := range slices.Backward(all) {
+		if a == "committed" {
 			return true
 		}
-		if strings.HasPrefix(all[i], "record ") {
+		if strings.HasPrefix(a, "record ") {
 			return false
 		}
 	}

@@ -46,7 +46,7 @@ func Metadata(ctx context.Context, addr, topic string) (*kmsg.MetadataResponse, 
 	req := kmsg.NewPtrMetadataRequest()
 	req.SetVersion(9)
 	tp := kmsg.NewMetadataRequestTopic()
-	tp.Topic = kmsg.StringPtr(topic)
+	tp.Topic = new(topic)
 	req.Topics = append(req.Topics, tp)
 	resp, err := RawCall[*kmsg.MetadataResponse](ctx, addr, req)
 	if err != nil {
@@ -120,7 +120,7 @@ func (b Batch) Fixed(change func(*kmsg.RecordBatch)) []byte {
 
 func CommitOf(topic string, partition int32, offset int64) []kmsg.OffsetCommitRequestTopic {
 	p := kmsg.NewOffsetCommitRequestTopicPartition()
-	p.Partition, p.Offset, p.Metadata = partition, offset, kmsg.StringPtr("metadata")
+	p.Partition, p.Offset, p.Metadata = partition, offset, new("metadata")
 	t := kmsg.NewOffsetCommitRequestTopic()
 	t.Topic, t.Partitions = topic, append(t.Partitions, p)
 	return []kmsg.OffsetCommitRequestTopic{t}
@@ -142,7 +142,7 @@ func NewTopic(name string, partitions int32, settings ...string) kmsg.CreateTopi
 	t.Topic, t.NumPartitions, t.ReplicationFactor = name, partitions, 1
 	for i := 0; i < len(settings); i += 2 {
 		c := kmsg.NewCreateTopicsRequestTopicConfig()
-		c.Name, c.Value = settings[i], kmsg.StringPtr(settings[i+1])
+		c.Name, c.Value = settings[i], new(settings[i+1])
 		t.Configs = append(t.Configs, c)
 	}
 	return t

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -96,16 +97,16 @@ const (
 // name for a password, and an authorizer. Who comes by the other listener may do
 // everything.
 func Secure(b *Broker, port int, users ...string) {
-	logins := ""
+	var logins strings.Builder
 	for _, user := range append([]string{"admin", "writer"}, users...) {
-		logins += fmt.Sprintf(" user_%[1]s=%[1]q", user)
+		logins.WriteString(fmt.Sprintf(" user_%[1]s=%[1]q", user))
 	}
 	b.Settings = []string{
 		fmt.Sprintf("listeners=PLAINTEXT://%s,CONTROLLER://%s,CLIENTS://%s", b.Addr(), Loopback(b.ControllerPort), Loopback(port)),
 		fmt.Sprintf("advertised.listeners=PLAINTEXT://%s,CLIENTS://%s", b.Addr(), Loopback(port)),
 		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,CLIENTS:SASL_PLAINTEXT",
 		"listener.name.clients.sasl.enabled.mechanisms=PLAIN",
-		"listener.name.clients.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required" + logins + ";",
+		"listener.name.clients.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required" + logins.String() + ";",
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
 		"super.users=User:ANONYMOUS;User:admin",
 	}

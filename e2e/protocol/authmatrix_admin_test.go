@@ -119,7 +119,7 @@ func authAlterConfigs(s *authScript) {
 		res := kmsg.NewAlterConfigsRequestResource()
 		res.ResourceType, res.ResourceName = a.kind, a.resource
 		c := kmsg.NewAlterConfigsRequestResourceConfig()
-		c.Name, c.Value = a.settings[0], kmsg.StringPtr(a.settings[1])
+		c.Name, c.Value = a.settings[0], new(a.settings[1])
 		res.Configs = append(res.Configs, c)
 		req.Resources = append(req.Resources, res)
 		return req
@@ -145,7 +145,7 @@ func authIncrementalAlterConfigs(s *authScript) {
 		res := kmsg.NewIncrementalAlterConfigsRequestResource()
 		res.ResourceType, res.ResourceName = a.kind, a.resource
 		c := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-		c.Name, c.Value = a.settings[0], kmsg.StringPtr(a.settings[1])
+		c.Name, c.Value = a.settings[0], new(a.settings[1])
 		res.Configs = append(res.Configs, c)
 		req.Resources = append(req.Resources, res)
 		return req
@@ -175,7 +175,7 @@ func aclFor(topic string) kmsg.CreateACLsRequestCreation {
 
 func authDescribeACLs(s *authScript) {
 	req := kmsg.NewPtrDescribeACLsRequest()
-	req.ResourceType, req.ResourceName, req.ResourcePatternType = harness.OnTopic, kmsg.StringPtr(harness.ACLGone), harness.LiteralName
+	req.ResourceType, req.ResourceName, req.ResourcePatternType = harness.OnTopic, new(harness.ACLGone), harness.LiteralName
 	req.Operation, req.PermissionType = kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny
 	s.add("of a topic", req)
 }
@@ -211,23 +211,23 @@ func authDeleteACLs(s *authScript) {
 
 func filterFor(topic string) kmsg.DeleteACLsRequestFilter {
 	f := kmsg.NewDeleteACLsRequestFilter()
-	f.ResourceType, f.ResourceName, f.ResourcePatternType = harness.OnTopic, kmsg.StringPtr(topic), harness.LiteralName
+	f.ResourceType, f.ResourceName, f.ResourcePatternType = harness.OnTopic, new(topic), harness.LiteralName
 	f.Operation, f.PermissionType = kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny
 	return f
 }
 
 func authAlterClientQuotas(s *authScript) {
-	validate := quotaOf("user", kmsg.StringPtr(harness.AUser), "consumer_byte_rate", 1e9, false)
+	validate := quotaOf("user", new(harness.AUser), "consumer_byte_rate", 1e9, false)
 	validate.ValidateOnly = true
 	s.add("to validate", validate)
-	s.add("of a user", quotaOf("user", kmsg.StringPtr(harness.AUser), "consumer_byte_rate", 1e9, false))
-	s.add("of an address", quotaOf("ip", kmsg.StringPtr("127.0.0.7"), "connection_creation_rate", 10, false))
+	s.add("of a user", quotaOf("user", new(harness.AUser), "consumer_byte_rate", 1e9, false))
+	s.add("of an address", quotaOf("ip", new("127.0.0.7"), "connection_creation_rate", 10, false))
 }
 
 func authDescribeClientQuotas(s *authScript) {
 	req := kmsg.NewPtrDescribeClientQuotasRequest()
 	c := kmsg.NewDescribeClientQuotasRequestComponent()
-	c.EntityType, c.MatchType, c.Match = "user", kmsg.QuotasMatchTypeExact, kmsg.StringPtr("nobody")
+	c.EntityType, c.MatchType, c.Match = "user", kmsg.QuotasMatchTypeExact, new("nobody")
 	req.Components, req.Strict = append(req.Components, c), true
 	s.add("of a user", req)
 }

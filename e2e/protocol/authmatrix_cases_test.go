@@ -103,7 +103,7 @@ func authProduce(s *authScript) {
 	b := harness.Batch{ProducerID: 7000, Epoch: 0, Sequence: -1, Values: []string{"one"}}
 	s.add("idempotent, without a sequence", produceRequest(harness.OtherName, 0, b.Fixed(nil)))
 	named := of(harness.OwnName + "-alter") // no other case reads it
-	named.TransactionID = kmsg.StringPtr(harness.OwnName)
+	named.TransactionID = new(harness.OwnName)
 	s.add("a transaction's name", named)
 	authProduceInTransactions(s)
 }
@@ -164,7 +164,7 @@ func authMetadata(s *authScript) {
 		req.Topics = []kmsg.MetadataRequestTopic{}
 		for _, topic := range topics {
 			t := kmsg.NewMetadataRequestTopic()
-			t.Topic = kmsg.StringPtr(topic)
+			t.Topic = new(topic)
 			req.Topics = append(req.Topics, t)
 		}
 		if topics == nil {
@@ -210,9 +210,9 @@ func authInitProducerID(s *authScript) {
 		s.add(name, req)
 	}
 	init("a new id", func(*kmsg.InitProducerIDRequest) {})
-	init("transactional", func(q *kmsg.InitProducerIDRequest) { q.TransactionalID = kmsg.StringPtr(harness.OwnName) })
-	init("transactional, of another", func(q *kmsg.InitProducerIDRequest) { q.TransactionalID = kmsg.StringPtr(harness.OtherName) })
-	init("transactional, without a name", func(q *kmsg.InitProducerIDRequest) { q.TransactionalID = kmsg.StringPtr("") })
+	init("transactional", func(q *kmsg.InitProducerIDRequest) { q.TransactionalID = new(harness.OwnName) })
+	init("transactional, of another", func(q *kmsg.InitProducerIDRequest) { q.TransactionalID = new(harness.OtherName) })
+	init("transactional, without a name", func(q *kmsg.InitProducerIDRequest) { q.TransactionalID = new("") })
 	if s.version >= 3 {
 		init("a known id", func(q *kmsg.InitProducerIDRequest) { q.ProducerID, q.ProducerEpoch = 0, 0 })
 		init("an id without an epoch", func(q *kmsg.InitProducerIDRequest) { q.ProducerID = 5 })

@@ -48,16 +48,16 @@ func quotaOf(kind string, name *string, key string, value float64, remove bool) 
 }
 
 func alterClientQuotasScript(r *recorder) {
-	alice := kmsg.StringPtr("alice")
+	alice := new("alice")
 	validate := quotaOf("user", alice, "consumer_byte_rate", 1e6, false)
 	validate.ValidateOnly = true
 	r.add("to validate", validate)
 	r.add("of a user", quotaOf("user", alice, "consumer_byte_rate", 1e6, false))
-	r.add("of a client id", quotaOf("client-id", kmsg.StringPtr("app"), "producer_byte_rate", 1e6, false))
+	r.add("of a client id", quotaOf("client-id", new("app"), "producer_byte_rate", 1e6, false))
 	r.add("of an unknown kind", quotaOf("moon", alice, "consumer_byte_rate", 1e6, false))
 	r.add("of an unknown sort", quotaOf("user", alice, "moonshine", 1e6, false))
 	r.add("below nothing", quotaOf("user", alice, "consumer_byte_rate", -1, false))
-	r.add("of an address", quotaOf("ip", kmsg.StringPtr("127.0.0.7"), "connection_creation_rate", 10, false))
+	r.add("of an address", quotaOf("ip", new("127.0.0.7"), "connection_creation_rate", 10, false))
 	r.add("taken away", quotaOf("user", alice, "consumer_byte_rate", 0, true))
 	r.add("taken away again", quotaOf("user", alice, "consumer_byte_rate", 0, true))
 	r.add("none", kmsg.NewPtrAlterClientQuotasRequest())
@@ -72,8 +72,8 @@ func describeClientQuotasScript(r *recorder) {
 		req.Strict = true
 		return req
 	}
-	r.add("of a client id", of("client-id", kmsg.QuotasMatchTypeExact, kmsg.StringPtr("app")))
-	r.add("of nobody", of("client-id", kmsg.QuotasMatchTypeExact, kmsg.StringPtr("nobody")))
+	r.add("of a client id", of("client-id", kmsg.QuotasMatchTypeExact, new("app")))
+	r.add("of nobody", of("client-id", kmsg.QuotasMatchTypeExact, new("nobody")))
 	r.add("of an unknown kind", of("moon", kmsg.QuotasMatchTypeAny, nil))
 	r.add("all", kmsg.NewPtrDescribeClientQuotasRequest())
 }

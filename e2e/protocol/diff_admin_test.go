@@ -103,7 +103,7 @@ func deleteTopicsScript(r *recorder) {
 		})
 	}
 	named := kmsg.NewDeleteTopicsRequestTopic()
-	named.Topic = kmsg.StringPtr(r.of("both"))
+	named.Topic = new(r.of("both"))
 	byID("by id", r.of("id"))
 	byID("by the same id again", r.of("id"))
 	byID("neither by name nor by id", "")
@@ -282,7 +282,7 @@ func alterConfigsScript(r *recorder) {
 		res.ResourceType, res.ResourceName = a.kind, a.resource
 		for i := 0; i < len(a.settings); i += 2 {
 			c := kmsg.NewAlterConfigsRequestResourceConfig()
-			c.Name, c.Value = a.settings[i], kmsg.StringPtr(a.settings[i+1])
+			c.Name, c.Value = a.settings[i], new(a.settings[i+1])
 			res.Configs = append(res.Configs, c)
 		}
 		req.Resources = append(req.Resources, res)
@@ -310,7 +310,7 @@ func incrementalAlterConfigsScript(r *recorder) {
 		res.ResourceType, res.ResourceName = a.kind, a.resource
 		for i := 0; i < len(a.settings); i += 2 {
 			c := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-			c.Name, c.Op, c.Value = a.settings[i], op, kmsg.StringPtr(a.settings[i+1])
+			c.Name, c.Op, c.Value = a.settings[i], op, new(a.settings[i+1])
 			res.Configs = append(res.Configs, c)
 		}
 		req.Resources = append(req.Resources, res)

@@ -119,7 +119,7 @@ func produceIdempotent(r *recorder) {
 
 func produceTransactional(r *recorder) {
 	named := produceRequest("write", 2, harness.FixedBatch("one").Fixed(nil))
-	named.TransactionID = kmsg.StringPtr("transaction")
+	named.TransactionID = new("transaction")
 	r.add("a transaction's name", named)
 	b := harness.Batch{ProducerID: 5000, Epoch: 0, Sequence: 0, Values: []string{"one"}}
 	raw := b.Fixed(func(b *kmsg.RecordBatch) { b.Attributes = 1 << 4 })
@@ -271,7 +271,7 @@ func metadataScript(r *recorder) {
 		req.Topics = []kmsg.MetadataRequestTopic{}
 		for _, topic := range topics {
 			t := kmsg.NewMetadataRequestTopic()
-			t.Topic = kmsg.StringPtr(topic)
+			t.Topic = new(topic)
 			req.Topics = append(req.Topics, t)
 		}
 		if change != nil {
@@ -308,7 +308,7 @@ func metadataScript(r *recorder) {
 			}
 			for _, topic := range names {
 				t := kmsg.NewMetadataRequestTopic()
-				t.Topic = kmsg.StringPtr(topic)
+				t.Topic = new(topic)
 				req.Topics = append(req.Topics, t)
 			}
 			return req

@@ -35,7 +35,7 @@ func joinRequest(group, member string) *kmsg.JoinGroupRequest {
 func syncRequest(group, member string, generation int32) *kmsg.SyncGroupRequest {
 	req := kmsg.NewPtrSyncGroupRequest()
 	req.Group, req.MemberID, req.Generation = group, member, generation
-	req.ProtocolType, req.Protocol = kmsg.StringPtr("consumer"), kmsg.StringPtr("range")
+	req.ProtocolType, req.Protocol = new("consumer"), new("range")
 	assignment := kmsg.NewConsumerMemberAssignment()
 	a := kmsg.NewSyncGroupRequestGroupAssignment()
 	a.MemberID, a.MemberAssignment = member, assignment.AppendTo(nil)
@@ -93,9 +93,9 @@ func joinGroupScript(r *recorder) {
 	joinGroupWaits(r)
 	join("no protocol", r.of("none"), "", func(q *kmsg.JoinGroupRequest) { q.Protocols = nil })
 	if r.version >= 5 {
-		join("a static member", r.of("static"), "", func(q *kmsg.JoinGroupRequest) { q.InstanceID = kmsg.StringPtr("one") })
-		join("an unknown static member", r.of("static"), "nobody", func(q *kmsg.JoinGroupRequest) { q.InstanceID = kmsg.StringPtr("two") })
-		join("a static member without a name", r.of("nameless"), "", func(q *kmsg.JoinGroupRequest) { q.InstanceID = kmsg.StringPtr("") })
+		join("a static member", r.of("static"), "", func(q *kmsg.JoinGroupRequest) { q.InstanceID = new("one") })
+		join("an unknown static member", r.of("static"), "nobody", func(q *kmsg.JoinGroupRequest) { q.InstanceID = new("two") })
+		join("a static member without a name", r.of("nameless"), "", func(q *kmsg.JoinGroupRequest) { q.InstanceID = new("") })
 	}
 }
 
@@ -111,7 +111,7 @@ func syncGroupScript(r *recorder) {
 	if r.version >= 5 {
 		r.addFor("another protocol", func(s *harness.Side) kmsg.Request {
 			req := syncRequest(group, s.Members[group], 1)
-			req.Protocol = kmsg.StringPtr("other")
+			req.Protocol = new("other")
 			return req
 		})
 	}
@@ -281,7 +281,7 @@ func consumerGroupHeartbeatScript(r *recorder) {
 	odd("no rebalance timeout", func(q *kmsg.ConsumerGroupHeartbeatRequest) { q.RebalanceTimeoutMillis = -1 })
 	odd("no partitions", func(q *kmsg.ConsumerGroupHeartbeatRequest) { q.Topics = nil })
 	odd("no subscription", func(q *kmsg.ConsumerGroupHeartbeatRequest) { q.SubscribedTopicNames = nil })
-	odd("an unknown assignor", func(q *kmsg.ConsumerGroupHeartbeatRequest) { q.ServerAssignor = kmsg.StringPtr("mine") })
+	odd("an unknown assignor", func(q *kmsg.ConsumerGroupHeartbeatRequest) { q.ServerAssignor = new("mine") })
 	odd("an epoch that is none", func(q *kmsg.ConsumerGroupHeartbeatRequest) { q.MemberEpoch = -7 })
 	odd("returns without a name", func(q *kmsg.ConsumerGroupHeartbeatRequest) { q.MemberEpoch = -2 })
 	r.add("it leaves", consumerHeartbeat(group, "m1", -1))

@@ -48,7 +48,7 @@ func offsetCommitScript(r *recorder) {
 	commit("a topic without a partition", alone, "read", 0, noPartition)
 	commit("an unknown topic without a partition", alone, "unknown", 0, noPartition)
 	commit("long metadata", alone, "read", 0, func(q *kmsg.OffsetCommitRequest, _ *harness.Side) {
-		q.Topics[0].Partitions[0].Metadata = kmsg.StringPtr(strings.Repeat("x", 5000))
+		q.Topics[0].Partitions[0].Metadata = new(strings.Repeat("x", 5000))
 	})
 	commit("no metadata", alone, "read", 0, func(q *kmsg.OffsetCommitRequest, _ *harness.Side) { q.Topics[0].Partitions[0].Metadata = nil })
 	commit("no group", "", "read", 0, nil)

@@ -201,9 +201,9 @@ func initProducerIDScript(r *recorder) {
 		r.add(name, req)
 	}
 	init("a new id", func(*kmsg.InitProducerIDRequest) {})
-	init("transactional", func(q *kmsg.InitProducerIDRequest) { q.TransactionalID = kmsg.StringPtr("transaction") })
+	init("transactional", func(q *kmsg.InitProducerIDRequest) { q.TransactionalID = new("transaction") })
 	initTransactional(r)
-	init("transactional, without a name", func(q *kmsg.InitProducerIDRequest) { q.TransactionalID = kmsg.StringPtr("") })
+	init("transactional, without a name", func(q *kmsg.InitProducerIDRequest) { q.TransactionalID = new("") })
 	if r.version >= 3 {
 		init("a known id", func(q *kmsg.InitProducerIDRequest) { q.ProducerID, q.ProducerEpoch = 0, 0 })
 		init("an id without an epoch", func(q *kmsg.InitProducerIDRequest) { q.ProducerID = 5 })

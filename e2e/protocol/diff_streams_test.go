@@ -138,7 +138,7 @@ func (r *recorder) asStreamer(name string, topology func(*streamer), last func(m
 	r.add(name, nil).talk = func(ctx context.Context, s *harness.Side) (diffOutcome, error) {
 		ctx, cancel := context.WithTimeout(ctx, time.Minute)
 		defer cancel()
-		m := &streamer{sharer: sharer{ctx: ctx, conn: harness.KeptConn{Addr: s.Addr}, group: group}}
+		m := &streamer{ctx: ctx, conn: harness.KeptConn{Addr: s.Addr}, group: group}
 		defer m.conn.Close()
 		m.ask(&kmsg.CreateTopicsRequest{Version: 5, TimeoutMillis: 20_000,
 			Topics: []kmsg.CreateTopicsRequestTopic{harness.NewTopic("streams-2", 2), harness.NewTopic("streams-other-2", 2), harness.NewTopic("streams-5", 5)}})

@@ -24,20 +24,20 @@ var usualRequests = []usualRequest{
 	{[]int16{4}, func(string) kmsg.Request { return kmsg.NewPtrInitProducerIDRequest() }},
 	{[]int16{2, 9}, func(name string) kmsg.Request {
 		return &kmsg.OffsetCommitRequest{Group: name, Generation: -1, RetentionTimeMillis: -1, Topics: []kmsg.OffsetCommitRequestTopic{
-			{Topic: extremeTopic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 1, Metadata: kmsg.StringPtr("m")}}}}}
+			{Topic: extremeTopic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 1, Metadata: new("m")}}}}}
 	}},
 	{[]int16{1, 9}, func(name string) kmsg.Request {
-		return &kmsg.JoinGroupRequest{Group: name, SessionTimeoutMillis: 6000, RebalanceTimeoutMillis: 1000, InstanceID: kmsg.StringPtr("i"),
+		return &kmsg.JoinGroupRequest{Group: name, SessionTimeoutMillis: 6000, RebalanceTimeoutMillis: 1000, InstanceID: new("i"),
 			ProtocolType: "consumer", Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range"}}}
 	}},
 	{[]int16{1}, func(name string) kmsg.Request {
-		return &kmsg.ConsumerGroupHeartbeatRequest{Group: name, MemberID: "m", InstanceID: kmsg.StringPtr("i"), RackID: kmsg.StringPtr("r"),
-			RebalanceTimeoutMillis: 1000, SubscribedTopicNames: []string{extremeTopic}, SubscribedTopicRegex: kmsg.StringPtr("e.*"),
-			ServerAssignor: kmsg.StringPtr("range"), Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{}}
+		return &kmsg.ConsumerGroupHeartbeatRequest{Group: name, MemberID: "m", InstanceID: new("i"), RackID: new("r"),
+			RebalanceTimeoutMillis: 1000, SubscribedTopicNames: []string{extremeTopic}, SubscribedTopicRegex: new("e.*"),
+			ServerAssignor: new("range"), Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{}}
 	}},
 	{[]int16{2, 7}, func(name string) kmsg.Request {
 		return &kmsg.CreateTopicsRequest{TimeoutMillis: 20_000, Topics: []kmsg.CreateTopicsRequestTopic{{Topic: name, NumPartitions: 1,
-			ReplicationFactor: 3, Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: "retention.ms", Value: kmsg.StringPtr("60000")}}}}}
+			ReplicationFactor: 3, Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: "retention.ms", Value: new("60000")}}}}}
 	}},
 	{[]int16{2}, func(name string) kmsg.Request {
 		return &kmsg.CreateTopicsRequest{TimeoutMillis: 20_000, Topics: []kmsg.CreateTopicsRequestTopic{{Topic: name, NumPartitions: -1,
@@ -48,7 +48,7 @@ var usualRequests = []usualRequest{
 	}},
 	{[]int16{0, 1}, func(string) kmsg.Request {
 		return &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic,
-			ResourceName: extremeTopic, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "retention.ms", Value: kmsg.StringPtr("-1")}}}}}
+			ResourceName: extremeTopic, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "retention.ms", Value: new("-1")}}}}}
 	}},
 	{[]int16{1}, func(name string) kmsg.Request {
 		return &kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{{ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: name,
@@ -75,7 +75,7 @@ var usualRequests = []usualRequest{
 			{Topic: extremeTopic, Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{{}}}}}
 	}},
 	{[]int16{1, 13}, func(string) kmsg.Request {
-		return &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: kmsg.StringPtr(extremeTopic)}}}
+		return &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: new(extremeTopic)}}}
 	}},
 	{[]int16{0}, func(string) kmsg.Request {
 		return &kmsg.DescribeTopicPartitionsRequest{Topics: []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: extremeTopic}},
@@ -95,7 +95,7 @@ var usualRequests = []usualRequest{
 	{[]int16{0}, func(string) kmsg.Request { return describeProducers(extremeTopic, 0) }},
 	{[]int16{0}, func(name string) kmsg.Request { return describeIDs(name) }},
 	{[]int16{2}, func(string) kmsg.Request {
-		return &kmsg.ListTransactionsRequest{StateFilters: []string{"Ongoing"}, ProducerIDFilters: []int64{1 << 40}, TransactionalIDPattern: kmsg.StringPtr("x.*")}
+		return &kmsg.ListTransactionsRequest{StateFilters: []string{"Ongoing"}, ProducerIDFilters: []int64{1 << 40}, TransactionalIDPattern: new("x.*")}
 	}},
 	{[]int16{0, 6}, func(name string) kmsg.Request { return &kmsg.DescribeGroupsRequest{Groups: []string{name}} }},
 	{[]int16{1, 7}, func(name string) kmsg.Request {

@@ -180,7 +180,7 @@ func newGroupScript(ctx context.Context, seed int, sides [2]groupSide) *groupScr
 	for _, name := range []string{"A", "B", "C"} {
 		m := &scriptMember{name: name, generation: [2]int32{-1, -1}}
 		if s.versions[0] >= 5 && s.rng.IntN(3) == 0 {
-			m.instance = kmsg.StringPtr("static" + name)
+			m.instance = new("static" + name)
 		}
 		s.members = append(s.members, m)
 	}

@@ -69,7 +69,7 @@ func (s *groupScript) join(m *scriptMember) (string, func(int) kmsg.Request) {
 func (s *groupScript) sync(m *scriptMember, side int) kmsg.Request {
 	r := kmsg.NewPtrSyncGroupRequest()
 	r.Version, r.Group, r.MemberID, r.InstanceID, r.Generation = s.versions[1], s.group, m.id[side], m.instance, m.generation[side]
-	r.ProtocolType, r.Protocol = kmsg.StringPtr("consumer"), m.protocol[side]
+	r.ProtocolType, r.Protocol = new("consumer"), m.protocol[side]
 	for _, o := range s.members {
 		if o.id[side] != "" {
 			r.GroupAssignment = append(r.GroupAssignment, kmsg.SyncGroupRequestGroupAssignment{MemberID: o.id[side], MemberAssignment: []byte("for " + o.name)})

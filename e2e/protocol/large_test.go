@@ -124,7 +124,7 @@ func (l *largeLoad) topic(t *testing.T, topic string, partitions, least int) (le
 	req := kmsg.NewPtrMetadataRequest()
 	req.SetVersion(9)
 	mt := kmsg.NewMetadataRequestTopic()
-	mt.Topic = kmsg.StringPtr(topic)
+	mt.Topic = new(topic)
 	req.Topics = append(req.Topics, mt)
 	resp, err := harness.RawCall[*kmsg.MetadataResponse](t.Context(), l.k.Seeds[0], req)
 	if err != nil {

@@ -118,7 +118,7 @@ type run struct {
 
 // runSteps returns what the clients did. migrate makes the cluster out of a plain broker.
 func runSteps(t *testing.T, programs []program, steps []step, kafka *outcome, migrate func(onPlainBroker func([]string)) cluster) *outcome {
-	r := &run{t: t, kafka: kafka, outcome: outcome{Stopped: map[string]map[part]string{}, Requests: map[string]map[part]requestCounts{}}}
+	r := &run{t: t, kafka: kafka, Stopped: map[string]map[part]string{}, Requests: map[string]map[part]requestCounts{}}
 	r.cluster = migrate(func(addrs []string) {
 		r.step = plainBroker
 		r.fleet = startFleet(t, programs, addrs, time.Second)

@@ -22,7 +22,7 @@ import (
 var (
 	plain = retained("plain", highOffset, plainRecords)
 	table = compacted("table", plainRecords)
-	empty = topic{OldTopic: harness.OldTopic{Name: "empty", Partitions: 2, Start: highOffset}}
+	empty = topic{Name: "empty", Partitions: 2, Start: highOffset}
 
 	// These two have transactions before the move, so their copies are flat.
 	journal  = retained("journal", highOffset, transactions)
@@ -33,7 +33,7 @@ var (
 
 // bulkOf is a topic whose copy takes a while. No ledger has its records: lockstep verify compares them.
 func bulkOf(mebibytes int) topic {
-	return topic{OldTopic: harness.OldTopic{Name: "bulk", Partitions: 2, Start: highOffset, Batches: 8 * mebibytes, Records: 64, ValueBytes: 1000}}
+	return topic{Name: "bulk", Partitions: 2, Start: highOffset, Batches: 8 * mebibytes, Records: 64, ValueBytes: 1000}
 }
 
 // TestEveryRepairLoadsSegments takes logs of every kind through each way to a new replica, beside

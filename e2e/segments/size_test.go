@@ -20,7 +20,7 @@ import (
 )
 
 // changelog is what an exactly-once application keeps its state in.
-var changelog = topic{OldTopic: harness.OldTopic{Name: "changelog", Partitions: 1}}
+var changelog = topic{Name: "changelog", Partitions: 1}
 
 // TestCopyIsAsLargeAsItsSource copies a compressed log with transactions, which the cleaner has thinned out. The size of a copy
 // by Produce is only logged: Kafka takes no batch with a gap that way.

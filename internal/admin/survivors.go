@@ -42,7 +42,7 @@ func survivors(b kafkawire.Batch, d BatchDigest, h *hasher, emit func(BatchDiges
 	}
 	var line []byte
 	n := 0
-	failed := error(nil)
+	var failed error
 	err := kafkawire.VisitRecords(b, survivorBytes, func(r kafkawire.Record) bool {
 		if n == survivorsPerLine {
 			part := d

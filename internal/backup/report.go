@@ -41,7 +41,7 @@ const startupRounds = 3
 // reportOutcome updates the report with a round's outcome.
 func (u *Uploader) reportOutcome(o *outcome) {
 	problem := errorText(cmp.Or(o.storeErr, o.readErr))
-	otherGenerations := []string(nil)
+	var otherGenerations []string
 	if starts := errors.Is(o.readErr, errNotInitialized) || errors.Is(o.readErr, errNoLeader); starts && o.storeErr == nil && o.round <= startupRounds {
 		problem = ""
 	}

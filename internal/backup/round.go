@@ -42,7 +42,7 @@ func (u *Uploader) round(ctx context.Context) outcome {
 	}
 	if c == nil || o.storeErr != nil {
 		o.complete = false
-		o.point = (format.Name{})
+		o.point = format.Name{}
 		if u.session != nil {
 			u.session.stale = true
 		}

@@ -110,8 +110,8 @@ func (u *Uploader) uploadLoop(ctx context.Context) {
 		began := time.Now()
 		if uploader != u.cfg.Self {
 			u.stepDown()
-			nextRoundAt = (time.Time{})
-			failingSince = (time.Time{})
+			nextRoundAt = time.Time{}
+			failingSince = time.Time{}
 			if began.Sub(probedAt) > probeEvery || u.Report().Unreached != "" && began.Sub(probedAt) > maxRoundTime {
 				u.probe(ctx)
 				probedAt = began

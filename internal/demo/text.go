@@ -38,10 +38,10 @@ func (d *demo) hints() {
 	if last.witness {
 		last = first
 	}
-	flags := []string(nil)
-	KillLeader := []string{"demo", "kill-leader"}
+	var flags []string
+	killLeader := []string{"demo", "kill-leader"}
 	if d.cfg.Dir != DefaultDir {
-		KillLeader = append(KillLeader, "--data-dir", d.cfg.Dir)
+		killLeader = append(killLeader, "--data-dir", d.cfg.Dir)
 	}
 	if first.admin != d.cfg.DefaultAdmin {
 		flags = []string{"--admin", first.admin}
@@ -62,5 +62,5 @@ or kill node %[7]d yourself and do all of it again (verify --allow-missing):
 Ctrl-C stops everything and keeps the data`,
 		first.kafka, last.kafka, command(append([]string{"status"}, flags...)...), command(append([]string{"verify"}, flags...)...),
 		d.nodeProcesses[victim].PID(), d.brokers[victim].PID(), d.nodes[victim].id,
-		command(KillLeader...), command(append([]string{"demo", "restore"}, KillLeader[2:]...)...))
+		command(killLeader...), command(append([]string{"demo", "restore"}, killLeader[2:]...)...))
 }

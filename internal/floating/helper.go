@@ -109,7 +109,7 @@ func (h *Helper) Run(ctx context.Context) {
 		}
 
 		now := time.Now()
-		h.requestAge = h.requestAge + min(now.Sub(last), requestInterval)
+		h.requestAge += min(now.Sub(last), requestInterval)
 		last = now
 		timer.Reset(time.Until(h.step(now)))
 		h.sendStatus()

@@ -33,7 +33,7 @@ func (rq *Requests) noteAcknowledged(appends []*pendingAppend) {
 	records := int64(0)
 	for _, a := range appends {
 		bytes += len(a.Part.Batch)
-		records = records + int64(a.Part.Batch.Count())
+		records += int64(a.Part.Batch.Count())
 	}
 	rq.cfg.Acknowledged(time.Since(appends[0].Proposed), len(appends), throttle.Cost(bytes, records))
 }

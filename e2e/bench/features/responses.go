@@ -58,7 +58,7 @@ func countItems(v reflect.Value, list string) (n int) {
 	}
 
 	for _, field := range v.Fields() {
-		if field := field; isList(field) {
+		if isList(field) {
 			for j := range field.Len() {
 				n += countItems(field.Index(j), list)
 			}

@@ -200,7 +200,7 @@ func franzAdmin(ctx context.Context, cl *kgo.Client, feature string, o options) 
 		t.Topic, t.NumPartitions, t.ReplicationFactor = o["topic"], int32(o.number("partitions")), 3
 		if o["name"] != "" {
 			c := kmsg.NewCreateTopicsRequestTopicConfig()
-			c.Name, c.Value = o["name"], kmsg.StringPtr(o["value"])
+			c.Name, c.Value = o["name"], new(o["value"])
 			t.Configs = append(t.Configs, c)
 		}
 		req.Topics = append(req.Topics, t)
@@ -212,7 +212,7 @@ func franzAdmin(ctx context.Context, cl *kgo.Client, feature string, o options) 
 	case "describe-topic":
 		req := kmsg.NewPtrMetadataRequest()
 		t := kmsg.NewMetadataRequestTopic()
-		t.Topic = kmsg.StringPtr(o["topic"])
+		t.Topic = new(o["topic"])
 		req.Topics = append(req.Topics, t)
 		resp, err := req.RequestWith(ctx, cl)
 		if err != nil {
@@ -239,7 +239,7 @@ func franzAdmin(ctx context.Context, cl *kgo.Client, feature string, o options) 
 		req := kmsg.NewPtrDeleteTopicsRequest()
 		req.TimeoutMillis, req.TopicNames = 10_000, []string{o["topic"]}
 		t := kmsg.NewDeleteTopicsRequestTopic()
-		t.Topic = kmsg.StringPtr(o["topic"])
+		t.Topic = new(o["topic"])
 		req.Topics = append(req.Topics, t)
 		resp, err := req.RequestWith(ctx, cl)
 		if err != nil {
@@ -275,7 +275,7 @@ func franzConfigs(ctx context.Context, cl *kgo.Client, feature string, o options
 	case "alter-config":
 		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 		c := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-		c.Name, c.Value = o["name"], kmsg.StringPtr(o["value"])
+		c.Name, c.Value = o["name"], new(o["value"])
 		r := kmsg.NewIncrementalAlterConfigsRequestResource()
 		r.ResourceType, r.ResourceName, r.Configs = kmsg.ConfigResourceTypeTopic, o["topic"], append(r.Configs, c)
 		req.Resources = append(req.Resources, r)

@@ -56,7 +56,7 @@ func (c *Chart) HTML() g.Node {
 		value, known := l.peak(c.Window)
 		peak = max(peak, value)
 		if known {
-			summary.WriteString(fmt.Sprintf("; %s at most %s", l.Name, c.Axis.format(value)))
+			fmt.Fprintf(&summary, "; %s at most %s", l.Name, c.Axis.format(value))
 		}
 	}
 	y := c.Axis.scale(peak)

@@ -90,7 +90,7 @@ func (j *judge) largestBatch(more ...string) configs.Size {
 	var peers strings.Builder
 	peers.WriteString("raft.peers=1=node-1:1") // only their number counts
 	for id := 2; id <= j.move.Nodes; id++ {
-		peers.WriteString(fmt.Sprintf(",%d=node-%[1]d:1", id))
+		fmt.Fprintf(&peers, ",%d=node-%[1]d:1", id)
 	}
 	cfg, err := configs.Read("", slices.Concat([]string{peers.String()}, j.verdict.Sets, more), nil)
 	fits := cfg.Raft.MaxAppendEntries > 0 && cfg.ReplicationBytes() <= int64(cfg.Limits.MemoryBudget-cfg.Limits.MaxInflightBytes) &&

@@ -155,7 +155,7 @@ func (p *Plan) planCompaction(ctx context.Context, a *archive.Archive, sources [
 		for n := range t.Partitions {
 			l := last[format.TP{Topic: t.ID, Partition: n}]
 			bytes += l.bytes
-			offsetGaps = offsetGaps + min(l.supersededCount, int64(len(l.byKey)))
+			offsetGaps += min(l.supersededCount, int64(len(l.byKey)))
 		}
 		bytes = min(bytes, t.Bytes) + offsetGaps*offsetGapBytes
 		p.Bytes += bytes - t.Bytes

@@ -33,8 +33,8 @@ func (r *Reporter) shareGroups() ShareGroups {
 		g := ShareGroup{announce.ShareGroupReport{Name: name}, members[name]}
 		for _, a := range announced {
 			if i := slices.IndexFunc(a.ShareGroups, func(report announce.ShareGroupReport) bool { return report.Name == name }); i >= 0 {
-				g.Lag = g.Lag + a.ShareGroups[i].Lag
-				g.Locks = g.Locks + a.ShareGroups[i].Locks
+				g.Lag += a.ShareGroups[i].Lag
+				g.Locks += a.ShareGroups[i].Locks
 			}
 		}
 		s.Groups = append(s.Groups, g)

@@ -147,7 +147,7 @@ func (m *Manager) SharePositions(ctx context.Context, name string) (all []proxy.
 	published, _ := m.view.Published()
 	positions, errs := peercall.AskAll(slices.Collect(maps.Keys(groups)), func(group int32) ([]position, error) {
 		leader := published.Leaders[group]
-		q := (positionsRequest{uint32(group), []byte(name)})
+		q := positionsRequest{uint32(group), []byte(name)}
 		switch {
 		case leader <= 0:
 			return nil, errors.New("it has no leader")

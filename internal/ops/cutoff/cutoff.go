@@ -1,8 +1,10 @@
-// Package cutoff drops the packets of a broker's clients while the broker stops for the move, so that no transaction ends
+// Package cutoff drops the packets of a broker's clients while the broker stops for the migration, so that no transaction ends
 // during its shutdown (see broker.Admin.SkipsMarkers). It needs Linux, root and nft, and for a container also nsenter.
 //
 // The packets are dropped and not rejected, so clients keep their connections and wait. The broker's responses still reach them.
 // Its connections to itself stay open, so that its coordinator writes the markers of the commits that it has accepted.
+//
+// For this the package finds the broker's process and its file, which init, migrate and doctor also need.
 package cutoff
 
 import (

@@ -52,7 +52,7 @@ func Examine(ctx context.Context, cfg configs.Config, others []string, commandCo
 	for _, id := range slices.Sorted(maps.Keys(set.others)) {
 		checks = append(checks, ignoredConfigsCheck(ignoredCheckName+" at "+nodeName(id), set.others[id].Admin))
 	}
-	checks = append(checks, applicationCheck(cfg, commandConfig, statusAsker(cfg.Admin)), ownerCheck(cfg))
+	checks = append(checks, applicationCheck(cfg, commandConfig, statusAsker(cfg.Admin)), ownerCheck(cfg.DataDir, cfg.DataDir))
 	checks = append(checks, upgradeChecks(cfg, set.local.Admin)...)
 
 	found := explainStoppedBroker(runChecks(ctx, checks), cfg)

@@ -22,21 +22,20 @@ import (
 // maxLogLine is the longest line that a search of a log accepts.
 const maxLogLine = 16 << 20
 
-var (
-	offsetOverflow = regexp.MustCompile(`LogSegmentOffsetOverflowException|offset overflow`)
-	truncatedLog   = regexp.MustCompile(`every broker refuses a committed batch`)
+// truncatedLog is in the line with which a node reports a truncation.
+const truncatedLog = "every broker refuses a committed batch"
 
-	// kafkaLogName matches the logs that can report an overflow, also after a rotation without compression.
-	kafkaLogName = regexp.MustCompile(`^(server|log-cleaner)\.log[-.0-9]*$`)
-)
+// kafkaLogName matches the logs that can report an overflow, also after a rotation without compression.
+var kafkaLogName = regexp.MustCompile(`^(server|log-cleaner)\.log[-.0-9]*$`)
 
-// firstMatch returns the first line that matches, or "".
-func firstMatch(ctx context.Context, log io.Reader, pattern *regexp.Regexp) (string, error) {
+// firstMatch returns the first line that contains one of the texts, or "". A regular expression would be too slow for gigabytes.
+func firstMatch(ctx context.Context, log io.Reader, texts ...string) (string, error) {
 	lines := bufio.NewScanner(log)
 	lines.Buffer(nil, maxLogLine)
 	for lines.Scan() {
-		if pattern.Match(lines.Bytes()) {
-			return lines.Text(), nil
+		line := lines.Text()
+		if slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(line, text) }) {
+			return line, nil
 		}
 		if ctx.Err() != nil {
 			return "", ctx.Err()
@@ -117,9 +116,9 @@ func firstOverflow(ctx context.Context, logs fs.FS, name string) (string, error)
 	if err != nil {
 		return "", err
 	}
-	defer log.Close()
+	defer func() { _ = log.Close() }() // it was only read
 
-	return firstMatch(ctx, log, offsetOverflow)
+	return firstMatch(ctx, log, "LogSegmentOffsetOverflowException", "offset overflow")
 }
 
 // truncatedGapCheck searches the node's journal for the truncation with which release 1.5.0 removed the offset gap of a recovery.
@@ -140,7 +139,7 @@ func truncatedGapFindings(line string, err error) []Finding {
 		Next: "in that case, let the consumers read again from the offset in each such line of journalctl -u lockstep"}}
 }
 
-func searchJournal(ctx context.Context, pattern *regexp.Regexp) (string, error) {
+func searchJournal(ctx context.Context, text string) (string, error) {
 	if nodeunit.Find(ctx) == nil {
 		return "", errors.New("systemd does not run the node")
 	}
@@ -148,7 +147,7 @@ func searchJournal(ctx context.Context, pattern *regexp.Regexp) (string, error) 
 		return "", errors.New("doctor does not run as root")
 	}
 
-	journal := exec.CommandContext(ctx, "journalctl", "--unit", nodeunit.Name, "--output=cat", "--no-pager")
+	journal := exec.CommandContext(ctx, "journalctl", "--unit", nodeunit.Name, "--output=cat", "--reverse", "--no-pager")
 	out, err := journal.StdoutPipe()
 	if err != nil {
 		return "", err
@@ -157,7 +156,7 @@ func searchJournal(ctx context.Context, pattern *regexp.Regexp) (string, error) 
 		return "", err
 	}
 
-	line, err := firstMatch(ctx, out, pattern)
+	line, err := firstMatch(ctx, out, text)
 	_ = out.Close() // journalctl ends at its next write
 	errExit := journal.Wait()
 	if line != "" {

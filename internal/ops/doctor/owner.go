@@ -12,14 +12,13 @@ import (
 	"strings"
 	"syscall"
 
-	"lockstep/configs"
 	"lockstep/internal/sys/shell"
 )
 
-// ownerCheck finds the files that a node has left behind when root ran it in place of its user.
-func ownerCheck(cfg configs.Config) Check {
+// ownerCheck finds the files in dir that a node has left behind when root ran it in place of its user.
+func ownerCheck(dataDir, dir string) Check {
 	return Check{"files of root", func(ctx context.Context) []Finding {
-		identity, err := os.Stat(filepath.Join(cfg.DataDir, "identity.json"))
+		identity, err := os.Stat(filepath.Join(dataDir, "identity.json"))
 		if errors.Is(err, fs.ErrNotExist) { // the node has never started
 			return nil
 		}
@@ -34,11 +33,7 @@ func ownerCheck(cfg configs.Config) Check {
 		if account, err := user.LookupId(owner); err == nil {
 			owner = account.Username
 		}
-		found := rootFileFindings(ctx, os.DirFS(cfg.DataDir), cfg.DataDir, owner)
-		if !cfg.Node.Witness && filepath.IsAbs(cfg.Backup.To) {
-			found = append(found, rootFileFindings(ctx, os.DirFS(cfg.Backup.To), cfg.Backup.To, owner)...)
-		}
-		return found
+		return rootFileFindings(ctx, os.DirFS(dir), dir, owner)
 	}}
 }
 

@@ -3,6 +3,7 @@ package doctor
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -47,6 +48,10 @@ func upgradeCheck(ask func(context.Context) (status.Cluster, error), pending []C
 func levelFindings(st *status.Cluster) []Finding {
 	what := fmt.Sprintf("the cluster has feature level %d, and this program has %d (%s)", st.FeatureLevel, fsm.FeatureLevel, describeReleases(st.Nodes))
 	switch {
+	case st.FeatureLevel < fsm.FeatureLevel && len(st.Nodes) == 1:
+		return []Finding{{Severity: Warning, What: what,
+			Why:  "the node's next restart completes the upgrade; clients wait meanwhile, and you cannot downgrade afterwards",
+			Next: "resolve the other findings, and then restart the node: " + upgradePage}}
 	case st.FeatureLevel < fsm.MinServingLevel:
 		return []Finding{{Severity: Error, What: what,
 			Why:  fmt.Sprintf("a rolling upgrade needs feature level %d, and a node of this release does not work with older ones", fsm.MinServingLevel),
@@ -94,6 +99,9 @@ func upgradeChecks(cfg configs.Config, local *broker.Admin) []Check {
 		unreadBrokerFileCheck(cfg.Broker.BootstrapServer),
 		offsetOverflowCheck(func() (int, error) { return brokerProcess(cfg.Broker.BootstrapServer) }),
 		truncatedGapCheck(),
+	}
+	if filepath.IsAbs(cfg.Backup.To) { // it may be too large to walk at every run, and serve no longer lets root write to it
+		pending = append(pending, ownerCheck(cfg.DataDir, cfg.Backup.To))
 	}
 	checks := []Check{upgradeCheck(statusAsker(cfg.Admin), pending)}
 	if pid, err := cutoff.Process(cfg.Listeners); err == nil { // the broker has left the cluster, so no node responds

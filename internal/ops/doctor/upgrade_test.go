@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"testing/fstest"
@@ -111,4 +112,13 @@ func TestFilesOfRootAreFound(t *testing.T) {
 	}
 
 	has(t, rootFileFindings(t.Context(), os.DirFS(filepath.Join(t.TempDir(), "gone")), "/gone", "lockstep"), Unknown, "/gone")
+}
+
+func TestClusterOfOneIsToldThatItsRestartIsFinal(t *testing.T) {
+	for _, level := range []int{fsm.MinServingLevel - 1, fsm.MinServingLevel} {
+		found := levelFindings(&status.Cluster{FeatureLevel: level, Nodes: []status.Node{{ID: 1, Alive: true}}})
+		if len(found) != 1 || found[0].Severity != Warning || !strings.Contains(found[0].Why, "cannot downgrade") {
+			t.Errorf("level %d: %+v", level, found)
+		}
+	}
 }

@@ -90,7 +90,7 @@ func ExamineWitness(ctx context.Context, cfg configs.Config) []Finding {
 	}
 	checks = append(checks, runningNodeCheck(func(ctx context.Context) (*NodeReport, error) { return askNodeReport(ctx, cfg.Admin) },
 		map[string]string{"raft.listen": cfg.Raft.Listen, "admin.listen": cfg.Admin.Listen}))
-	checks = append(checks, ownerCheck(cfg))
+	checks = append(checks, ownerCheck(cfg.DataDir, cfg.DataDir))
 	checks = append(checks, witnessUpgradeChecks(cfg)...)
 	return runChecks(ctx, checks)
 }

@@ -59,7 +59,7 @@ func Remove(ctx context.Context, dir string, progress func(done, total int)) (Re
 			return r, fmt.Errorf("segment %s: %w", path, err)
 		}
 		r.Fillers += n
-		r.Segments = r.Segments + min(n, 1)
+		r.Segments += min(n, 1)
 		if later.endsEmpty && !named {
 			r.EndEmpty = append(r.EndEmpty, filepath.Base(filepath.Dir(path)))
 		}

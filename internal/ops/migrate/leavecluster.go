@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"lockstep/fsm"
 	"lockstep/internal/admin"
 	"lockstep/internal/adopt"
 	"lockstep/internal/adopt/leaving"
@@ -101,6 +102,9 @@ func checkNode(st *status.Cluster, n *status.Node) error {
 }
 
 func checkKept(st *status.Cluster) error {
+	if st.FeatureLevel < fsm.MinServingLevel { // older nodes do not list their clients
+		return errors.New("not every node is known to run release 1.5.0 or later: upgrade all nodes")
+	}
 	for _, g := range st.Groups {
 		if g.Placed != nil && !slices.Contains(g.Placed, st.NodeID) {
 			return fmt.Errorf("this broker does not have the partitions of Raft group %d: keep another broker, or reassign them", g.Group)

@@ -6,16 +6,17 @@ import (
 	"strings"
 	"testing"
 
+	"lockstep/fsm"
 	"lockstep/internal/cluster/status"
 )
 
 // The command gets the status as JSON, so it must judge by the fields that are sent.
 func TestIncompleteBrokerIsNotKept(t *testing.T) {
-	const sent = `{"node_id": %d,
+	const sent = `{"node_id": %d, "feature_level": %d,
 		"safety": {"partitions": [{"topic": "orders", "partition": 4, "complete": [1, 3], "incomplete": [2]}]}}`
 	check := func(node int) error {
 		var st status.Cluster
-		if err := json.Unmarshal(fmt.Appendf(nil, sent, node), &st); err != nil {
+		if err := json.Unmarshal(fmt.Appendf(nil, sent, node, fsm.MinServingLevel), &st); err != nil {
 			t.Fatal(err)
 		}
 		return checkKept(&st)

@@ -14,6 +14,7 @@ import (
 	"lockstep/internal/adopt/brokersettings"
 	"lockstep/internal/broker"
 	"lockstep/internal/ops/container"
+	"lockstep/internal/ops/cutoff"
 	"lockstep/internal/ops/kafkaconf"
 	"lockstep/internal/sys/smallfile"
 )
@@ -185,7 +186,7 @@ func (b *Broker) address(ctx context.Context, given string, client kafkaconf.Pro
 		given = servers[0]
 	}
 	if given != "" || !b.HasFile {
-		addr = cmp.Or(given, usualAddress)
+		addr = cmp.Or(given, cutoff.UsualAddress)
 		if host, _, err = net.SplitHostPort(addr); err != nil {
 			return "", "", fmt.Errorf("the broker's address %q: write host:port", addr)
 		}

@@ -290,9 +290,9 @@ func randomFaults(t *testing.T, seed int64, way broker.AppendMode) {
 
 func TestCompareFindsEveryDifference(t *testing.T) {
 	batch := makeBatch(3, 10, 1)
-	it := backlog.Item{Base: 10, Count: 3, Sequence: 77}
-	it.CRC = kafkawire.CRCWithProducer(batch, partlog.ProducerID(5), 0, 77)
-	it.Batch = batch
+	it := backlog.Item{Base: 10, Count: 3, Sequence: 77,
+		CRC:   kafkawire.CRCWithProducer(batch, partlog.ProducerID(5), 0, 77),
+		Batch: batch}
 	stored := func(base byte, edit func(b []byte)) kafkawire.Batch {
 		b := it.WireBytes(5)
 		b[7] = base

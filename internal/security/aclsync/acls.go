@@ -76,7 +76,7 @@ func (e *Enforcer) enforceACLs(ctx context.Context, want *fsm.Access, s *compari
 		return nil
 	}
 	read := time.Now()
-	acls := []kafkawire.ACL(nil)
+	var acls []kafkawire.ACL
 	err := broker.ErrNoAuthorizer
 	if !e.cfg.NoACLs {
 		acls, err = e.cfg.Broker.ACLs(ctx)

@@ -243,7 +243,7 @@ func parsePage(p []byte) (es []element, branch bool, err error) {
 		e.key = p[next : next+keyLen]
 		e.value = p[next+keyLen : next+keyLen+valueLen]
 		es = append(es, e)
-		next = next + keyLen + valueLen
+		next += keyLen + valueLen
 	}
 	return es, kind == branchPage, nil
 }

@@ -65,7 +65,7 @@ func (q *Queue) Write(p []byte) (int, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.lines = append(q.lines, line)
-	q.bytes = q.bytes + len(line) + lineOverhead
+	q.bytes += len(line) + lineOverhead
 	for q.bytes > limit {
 		q.takeOldest()
 		q.noteDropped()
@@ -79,7 +79,7 @@ func (q *Queue) takeOldest() []byte {
 	line := q.lines[0]
 	q.lines[0] = nil
 	q.lines = q.lines[1:]
-	q.bytes = q.bytes - len(line) - lineOverhead
+	q.bytes -= len(line) + lineOverhead
 	return line
 }
 

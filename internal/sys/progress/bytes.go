@@ -8,7 +8,7 @@ func Bytes(n int64) string {
 	v := float64(n)
 	u := 0
 	for v >= 1024 && u < len(units)-1 {
-		v = v / 1024
+		v /= 1024
 		u++
 	}
 	if u == 0 || v >= 100 {

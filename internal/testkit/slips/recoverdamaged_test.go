@@ -27,7 +27,7 @@ import (
 func withSurvivor(t *testing.T, test func(*recoveryRound)) {
 	dir, artifacts := testdir.InMemory(t), t.ArtifactDir()
 	synctest.Test(t, func(t *testing.T) {
-		r := &recoveryRound{round: newRound(t, 1, plan{cluster: cluster{Nodes: 3, Groups: 3, ShortLogs: true}}, dir)}
+		r := &recoveryRound{round: newRound(t, 1, plan{Nodes: 3, Groups: 3, ShortLogs: true}, dir)}
 		r.survivor, r.apps = r.machines[0], newApplications(r.round)
 		r.net.Intercept(func(from, to int32) (there, back simnet.Relay) {
 			if from == to || from >= writersHost {

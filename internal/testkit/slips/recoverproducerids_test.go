@@ -23,7 +23,7 @@ func TestRecoverProducerIDs(t *testing.T) {
 		t.Run(fmt.Sprintf("seed-%d", first+i), func(t *testing.T) {
 			dir, artifacts := testdir.InMemory(t), t.ArtifactDir()
 			synctest.Test(t, func(t *testing.T) {
-				r := &producerIDRound{newRound(t, first+i, plan{cluster: cluster{Nodes: 3, Groups: 2}}, dir), make(map[int64]string)}
+				r := &producerIDRound{newRound(t, first+i, plan{Nodes: 3, Groups: 2}, dir), make(map[int64]string)}
 				defer r.close(artifacts)
 				r.play()
 			})

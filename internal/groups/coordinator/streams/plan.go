@@ -241,7 +241,7 @@ func (p planner) countTasks() {
 		var all []input
 		for _, name := range slices.Compact(slices.Sorted(slices.Values(inputsOf(s)))) {
 			all = append(all, input{name, p.partitions(name)})
-			total = total + int(p.partitions(name))
+			total += int(p.partitions(name))
 		}
 		if all == nil {
 			p.TopologyError = invalidTopology("No source topics found for subtopology %.100s", s.SubtopologyID)

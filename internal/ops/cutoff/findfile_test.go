@@ -1,6 +1,6 @@
 //go:build linux
 
-package setup
+package cutoff
 
 import (
 	"net"
@@ -39,8 +39,12 @@ func startKafkaProcess(t *testing.T, dir string) *net.TCPAddr {
 func TestBrokersFileIsFoundByItsPort(t *testing.T) {
 	dir := t.TempDir()
 	addr := startKafkaProcess(t, dir)
-	wantText(t, filepath.Join(dir, "config/server.properties"), FindBrokerFile(t.Context(), addr.String()))
-	wantText(t, "", FindBrokerFile(t.Context(), net.JoinHostPort(addr.IP.String(), strconv.Itoa(addr.Port-1))))
+	if file := FindBrokerFile(t.Context(), addr.String()); file != filepath.Join(dir, "config/server.properties") {
+		t.Errorf("the broker's file is %q", file)
+	}
+	if file := FindBrokerFile(t.Context(), net.JoinHostPort(addr.IP.String(), strconv.Itoa(addr.Port-1))); file != "" {
+		t.Errorf("another port has the file %q", file)
+	}
 }
 
 // 203.0.113.0/24 is for documentation, and nothing is dialled.

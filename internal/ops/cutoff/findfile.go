@@ -1,4 +1,4 @@
-package setup
+package cutoff
 
 import (
 	"cmp"
@@ -9,16 +9,15 @@ import (
 	"strconv"
 
 	"lockstep/configs"
-	"lockstep/internal/ops/cutoff"
 )
 
-// usualAddress is where a broker is asked if nothing names its address.
-const usualAddress = "127.0.0.1:9092"
+// UsualAddress is where a broker is asked if nothing names its address.
+const UsualAddress = "127.0.0.1:9092"
 
 // FindBrokerFile returns the server.properties of the Kafka process that listens at address on this machine, as lockstep migrate
 // finds it. It returns "" if no such process is visible, which takes root or the broker's user.
 func FindBrokerFile(ctx context.Context, address string) string {
-	listener, err := configs.ParseListener("BROKER://" + cmp.Or(address, usualAddress))
+	listener, err := configs.ParseListener("BROKER://" + cmp.Or(address, UsualAddress))
 	if err != nil || !isOwnHost(ctx, listener.Host) {
 		return ""
 	}
@@ -26,11 +25,11 @@ func FindBrokerFile(ctx context.Context, address string) string {
 		listener.Host = "" // the broker may be bound to one interface, which its file names
 	}
 
-	pid, err := cutoff.Process([]configs.Listener{listener})
+	pid, err := Process([]configs.Listener{listener})
 	if err != nil {
 		return ""
 	}
-	file, err := cutoff.PropertiesFile(pid)
+	file, err := PropertiesFile(pid)
 	if err != nil || !sharesRoot(pid) {
 		return ""
 	}
