@@ -22,6 +22,7 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/admin"
+	"lockstep/internal/adopt/readopt"
 )
 
 // tlsNode is an admin port with TLS, which lets in a client that shows its own
@@ -36,7 +37,7 @@ func tlsNode(t *testing.T) (addr, cert, key string) {
 		case r.URL.Path == "/partitions":
 			_ = json.NewEncoder(w).Encode([]admin.PartitionInfo{{Topic: "orders"}})
 		case r.URL.Path == "/readopt" && len(r.TLS.PeerCertificates) == 1:
-			http.NotFound(w, r)
+			_ = json.NewEncoder(w).Encode(map[string]any{"result": readopt.Result{HasPeers: true}})
 		case len(r.TLS.PeerCertificates) == 1:
 			_, _ = w.Write([]byte(`{"ordered":true}`))
 		default:

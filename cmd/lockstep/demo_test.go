@@ -338,7 +338,7 @@ func (d *runningDemo) statusSays(healthy bool) {
 	}
 	out, code = d.run(args...)
 	line, _, _ := strings.Cut(out, "\n")
-	if code != want || strings.Contains(line, "NOT HEALTHY") == healthy || !strings.Contains(out, "GROUP") {
+	if code != want || strings.Contains(line, "NOT HEALTHY") == healthy || !strings.Contains(out, "node 3:  up") {
 		d.t.Errorf("status: exit %d\n%s", code, out)
 	}
 }
