@@ -166,7 +166,7 @@ reboots: ## migrate and leave under a real systemd, with kills and reboots; need
 	MACHINE_DEB='$(abspath $(DEB))' LOCKSTEP_TEST_MUTANT='$(MUTANT)' $(AS_BUILT) $(GO) test -tags e2e -vet=off -count=1 -v -timeout 2h -run '^TestReboots$$/($(ONLY))' ./e2e/reboots
 
 machine: ## a machine with systemd and a running Kafka, to try the manual on; needs root: make machine DEB=dist/FILE.deb
-	MACHINE_DEB='$(abspath $(DEB))' MACHINE_RUN="$$RUN" $(AS_BUILT) $(GO) test -tags e2e -vet=off -count=1 -v -timeout 12h -run '^TestMachineByHand$$' ./e2e/reboots
+	MACHINE_OTHERS='$(OTHERS)' MACHINE_DEB='$(abspath $(DEB))' MACHINE_RUN="$$RUN" $(AS_BUILT) $(GO) test -tags e2e -vet=off -count=1 -v -timeout 12h -run '^TestMachineByHand$$' ./e2e/reboots
 
 runbooks: ## break a cluster, and heal it by the commands of each runbook; needs root: make runbooks ONLY=full-disk
 	RUNBOOKS_ONLY='$(ONLY)' $(GO) test -tags e2e -count=1 -v -timeout 30m -run '^(TestRunbooks|TestTutorial.*)$$' ./e2e/compat
