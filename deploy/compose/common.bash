@@ -2,6 +2,8 @@
 
 # shellcheck disable=SC2034 # the checks use it
 kafka_image=$(sed -n 's/^  image: \(apache.kafka:[^ ]*\).*/\1/p' docker-compose.yml)
+# shellcheck disable=SC2034 # the checks use it
+released=4b452b0b29478e8a872581793d1fbb26453922d1 # harness.PreviousRelease
 
 step() { echo "=== $*"; }
 fail() {

@@ -123,6 +123,7 @@ func (t *tree) shippedSteps() []step {
 		{"compose/runbooks", 6 * minute, "root dnsmasq " + engine, "deploy/compose-move-check runbooks"},
 		{"compose/three", 8 * minute, engine, "deploy/compose-check"},
 		{"compose/witness", 8 * minute, engine, "deploy/compose-check --witness"},
+		{"compose/three-upgrade", 12 * minute, engine, "deploy/compose-check --upgrade"},
 		{"compose/segments", 8 * minute, engine, "deploy/compose-check --segments"},
 		{"systemd", 6 * minute, "root systemd-nspawn kcat curl " + kafka, "deploy/systemd/check"},
 		{"systemd/floating", 2 * minute, "root systemd-nspawn kcat curl " + kafka, "deploy/systemd/check floating"},
