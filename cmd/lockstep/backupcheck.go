@@ -35,7 +35,7 @@ mail only if it fails. It asks a node, and reads no object; lockstep backup veri
 				if seen.err != nil {
 					return seen.err
 				}
-				return checkBackup(seen.Backup, maxAge)
+				return checkBackup(seen.Backup, seen.DownNodes(), maxAge)
 			})
 		},
 	}
@@ -58,10 +58,13 @@ func awaitKnownPoint(ctx context.Context, client *admin.Client, addrs []string) 
 	return seen
 }
 
-func checkBackup(b *status.Backup, maxAge time.Duration) error {
+func checkBackup(b *status.Backup, down []int32, maxAge time.Duration) error {
 	var problem string
+	isOff := b == nil || b.ReadOnly
 	switch {
-	case b == nil || b.ReadOnly:
+	case isOff && down != nil:
+		return fmt.Errorf("no node that is up writes a backup: start %s, where backup.to may be set", status.NodeList(down))
+	case isOff:
 		return errors.New("no node that is up writes a backup: sudo lockstep backup enable turns it on")
 	case b.Damaged:
 		problem = "the backup's last restore point is damaged or gone"

@@ -25,9 +25,22 @@ func TestBackupCheck(t *testing.T) {
 		{&status.Backup{ReadOnly: true}, 0, "backup enable"},
 		{nil, 0, "backup enable"},
 	} {
-		if err := checkBackup(c.backup, c.maxAge); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+		if err := checkBackup(c.backup, nil, c.maxAge); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%+v within %s: got %v, want %q", c.backup, c.maxAge, err, c.want)
 		}
+	}
+}
+
+func TestBackupOfANodeThatIsDownIsNotCalledOff(t *testing.T) {
+	st := sampleStatus()
+	st.Nodes[0].Alive = false
+	if err := checkBackup(st.Backup, st.DownNodes(), 0); err == nil || !strings.Contains(err.Error(), "start node 1") {
+		t.Errorf("backup check says %v", err)
+	}
+
+	out, _, _ := runCommand(rootCommand(), "status", "--admin", serveStatus(t, &st))
+	if !strings.Contains(out, "backup: not running; it may be paused, if backup.to is set only on node 1") {
+		t.Errorf("status says:\n%s", out)
 	}
 }
 

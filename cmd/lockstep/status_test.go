@@ -84,7 +84,7 @@ func TestStatusTable(t *testing.T) {
   records: safe: 0 of 9 partitions are under-replicated; each has 3 or more complete replicas
   clients: served: 9 of 9 partitions are online
   floating address: 192.0.2.12 of node 2 is held by node 3
-  backup: none, no node that is up has backup.to
+  backup: none, because no node has backup.to
   node 1:  up  version 1.1.0  broker up  disk free 72.0 GiB
   node 2:  up  version -      broker up  disk free -  12 s behind
   node 3:  up  version -      broker up  disk free -  copying, 42%, about 75 s left

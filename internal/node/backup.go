@@ -174,7 +174,7 @@ func (s *safeguards) hasStore() error {
 	if ids := slices.Sorted(maps.Keys(s.n.parts.Monitor.BackupReports())); len(ids) > 0 {
 		return fmt.Errorf("node %d has no backup.to: run the command at node %d, or name that node with --admin", s.n.cfg.Node.ID, ids[0])
 	}
-	return errors.New("no node that is up has backup.to: sudo lockstep backup enable turns the backup on")
+	return errors.New("no node that is up has backup.to: start the node that has it, or turn the backup on with sudo lockstep backup enable")
 }
 
 // List describes the backup store.

@@ -29,6 +29,8 @@ type Member struct {
 	Lag        uint64 `json:"lag"`
 	Incomplete int    `json:"unsound"`
 	Problem    string `json:"problem,omitempty"`
+	// Copied is set for a joining node that has copied everything, and waits only for another one.
+	Copied bool `json:"copied,omitempty"`
 	// Absence is nil for a node that is alive, awaited or gone.
 	Absence    *Absence `json:"absence,omitempty"`
 	BrokerDown bool     `json:"broker_down,omitempty"`
@@ -71,7 +73,9 @@ func (r *Reporter) Members() []Member {
 			m.Problem = cmp.Or(m.Problem, a.Problem)
 		}
 		if m.State == string(fsm.NodeJoining) {
-			m.Problem = cmp.Or(m.Problem, r.joinWaitOf(id, announced).problem())
+			wait := r.joinWaitOf(id, announced)
+			m.Problem = cmp.Or(m.Problem, wait.problem())
+			m.Copied = wait.onlyForPartner()
 		}
 		if m.State == string(fsm.NodeGone) {
 			m.Problem = ""

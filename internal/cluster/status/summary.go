@@ -271,3 +271,13 @@ func mayAffectClients(f finding.Finding) bool {
 		return false
 	}
 }
+
+// DownNodes returns the ids of the nodes with a broker that are down. Nothing is known of their settings.
+func (s *Cluster) DownNodes() (ids []int32) {
+	for _, n := range s.Nodes {
+		if !n.Alive && !n.Witness {
+			ids = append(ids, n.ID)
+		}
+	}
+	return ids
+}

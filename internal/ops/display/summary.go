@@ -62,8 +62,12 @@ func printBackup(w io.Writer, st *status.Cluster) {
 		fmt.Fprintln(w, "  backup: none, because backup.to is not set")
 		return
 	}
+	if down := st.DownNodes(); b == nil && down != nil {
+		fmt.Fprintf(w, "  backup: not running; it may be paused, if backup.to is set only on %s\n", status.NodeList(down))
+		return
+	}
 	if b == nil {
-		fmt.Fprintln(w, "  backup: none, no node that is up has backup.to")
+		fmt.Fprintln(w, "  backup: none, because no node has backup.to")
 		return
 	}
 
@@ -102,7 +106,7 @@ func nodeFacts(st *status.Cluster, n *status.Node) []string {
 		facts = append(facts, behind)
 	}
 	if refills := n.Refills(); refills > 0 {
-		facts = append(facts, fmt.Sprintf("replicas found empty or short since its start: %d", refills))
+		facts = append(facts, fmt.Sprintf("replicas copied from other brokers since its start: %d", refills))
 	}
 	return facts
 }

@@ -80,7 +80,7 @@ func probePeer(ctx context.Context, p Peer) (peerProbe, []Finding) {
 	begin := time.Now()
 	c, err := new(net.Dialer).DialContext(ctx, "tcp", p.Address)
 	if err != nil {
-		return peerProbe{}, []Finding{{Severity: Warning, What: fmt.Sprintf("%s: %v", p.Address, err), Why: "without a majority of the nodes nothing is acknowledged",
+		return peerProbe{}, []Finding{{Severity: Warning, What: fmt.Sprintf("%s: %v", p.Address, err), Why: "the cluster can spare fewer nodes, and needs a majority of them to acknowledge records",
 			Next: "start that node; " + advice.Firewall, isPeerDown: true}}
 	}
 	defer c.Close()
@@ -215,7 +215,7 @@ func reachFindings(views map[int32]announce.PeerReach, nodes []status.Node) (out
 // fromStatusFinding converts a finding of lockstep status.
 func fromStatusFinding(f finding.Finding) Finding {
 	if f.Level == finding.Warning {
-		return Finding{Severity: Warning, Kind: f.Kind, What: f.What, Why: "lockstep status warns of it", Next: f.Step()}
+		return Finding{Severity: Warning, Kind: f.Kind, What: f.What, Why: "the running node reports this as a warning", Next: f.Step()}
 	}
 	return Finding{Severity: Error, Kind: f.Kind, What: f.What, Why: "the cluster is not healthy", Next: f.Step()}
 }

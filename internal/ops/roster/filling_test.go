@@ -23,3 +23,11 @@ func TestOneBarForAllNewNodes(t *testing.T) {
 	members[1].State = stateMember
 	want(50)
 }
+
+func TestCopyThatEndedUnseenCountsAsComplete(t *testing.T) {
+	progress := copyProgress{}
+	progress.note([]Node{{ID: 2}, {ID: 3}}, []status.Member{{ID: 2, State: "joining", Copied: true}, {ID: 3, State: "joining"}})
+	if got := progress.percent(); got != 50 {
+		t.Errorf("one of two nodes has copied everything, and the bar shows %d%%", got)
+	}
+}

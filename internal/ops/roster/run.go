@@ -210,9 +210,12 @@ type copyProgress map[int32]int
 func (p copyProgress) note(nodes []Node, members []status.Member) {
 	for _, n := range nodes {
 		percent, isNew := p[n.ID]
-		if m := find(members, n.ID); !n.Witness && (m == nil || m.State != stateMember) {
+		m := find(members, n.ID)
+		isJoining := !n.Witness && (m == nil || m.State != stateMember)
+		switch {
+		case isJoining && (m == nil || !m.Copied):
 			p[n.ID] = percent
-		} else if isNew {
+		case isJoining || isNew:
 			p[n.ID] = 100
 		}
 	}

@@ -74,7 +74,8 @@ func (in *installer) noteKeptSettings(ofFolder []byte) {
 	path := filepath.Join(in.dir, configFile)
 	installed, _ := os.ReadFile(path) // it was just read
 	if !reflect.DeepEqual(settingsBesidePeers(installed), settingsBesidePeers(ofFolder)) {
-		in.notes = append(in.notes, path+" has other settings than the folder's file, and they stay. To change a setting, edit the installed file.")
+		in.notes = append(in.notes, path+" has other settings than the folder's file, and they stay. "+
+			"That is expected after your own edits, and after lockstep backup enable. To change a setting, edit the installed file.")
 	}
 }
 

@@ -94,7 +94,7 @@ func peerList(peers []configs.Peer) *yaml.Node {
 }
 
 func (p *Plan) peerNote(n Node) string {
-	return fmt.Sprintf("Add {id: %d, address: %q} to raft.peers in the installed %s of %s. lockstep init install with that node's "+
-		"folder does so, and keeps your edits. It needs no restart. A node that has lost its disks waits only for the nodes that it "+
-		"lists before it bootstraps a new cluster.", n.ID, p.raftAddress(n), configFile, status.NodeList(p.Founders))
+	return fmt.Sprintf("On %s, run lockstep init install with that node's folder. It adds {id: %d, address: %q} to raft.peers in the "+
+		"installed %s, keeps your edits, and needs no restart. Without that entry, a node that has lost its disks would not wait for "+
+		"the new node, and could start a second cluster.", status.NodeList(p.Founders), n.ID, p.raftAddress(n), configFile)
 }

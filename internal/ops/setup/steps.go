@@ -130,7 +130,7 @@ func (p *Plan) firstSteps(o Options, b *Broker, files tree, notes []string) stri
 	if p.Moved {
 		others = others[1:]
 		w.brokerLines("lockstep migrate adds these lines to the file of the broker in service", filepath.Join(o.Dir, first.Folder(), brokerFile), files[filepath.Join(first.Folder(), brokerFile)])
-		w.line("The node takes over the broker's own values of these settings, so clients see no change.")
+		w.line("These lines concern only the broker. The node gives clients the values that the broker had before, so they see no change.")
 	}
 	if len(others) > 0 {
 		w.head("Copy the folders:")
@@ -218,7 +218,7 @@ func (p *Plan) addSteps(dir string, n Node, folder tree, notes []string) string 
 	w := new(page)
 	w.line("%s is the folder of node %d. Its certificates are valid until %s.", shellWord(filepath.Join(dir, n.Folder())), n.ID, folder.validUntil())
 	if !n.Witness {
-		w.brokerLines("--broker-config adds these lines to the file of its broker", filepath.Join(dir, n.Folder(), brokerFile), folder[brokerFile])
+		w.brokerLines("With --broker-config in place of --kafka, init install adds these lines to the file of its broker", filepath.Join(dir, n.Folder(), brokerFile), folder[brokerFile])
 	}
 	w.head("Copy the folder:")
 	w.copy(dir, n, p.programToCopy()...)
