@@ -4,7 +4,6 @@ version: "2"
 run:
   # .ci/lint-variants checks the files that these tags leave out.
   build-tags: [e2e, helm, kafka, synctests]
-  timeout: 10m
 
 issues:
   max-issues-per-linter: 0
