@@ -40,7 +40,7 @@ func TestEveryCertificateIsWatched(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	st := n.Status()
-	for ; !st.Healthy || len(st.Warnings()) < len(watched); st = n.Status() {
+	for ; !st.Healthy || strings.Count(strings.Join(st.Warnings(), "\n"), " expires on ") < len(watched); st = n.Status() {
 		if !watch.Pause(ctx, 50*time.Millisecond) {
 			t.Fatalf("problems %q, warnings %q", st.Problems(), st.Warnings())
 		}
