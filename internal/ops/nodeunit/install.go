@@ -62,7 +62,8 @@ func InstallAdvice(ctx context.Context, cfg configs.Config) string {
 // pasted line as the password. It can be repeated.
 func installCommands(program string, units []string) string {
 	commands := []string{
-		"(id lockstep >/dev/null 2>&1 || sudo useradd --system --user-group --home-dir /var/lib/lockstep --shell /usr/sbin/nologin lockstep)",
+		"sudo groupadd --system --force lockstep", // it may be left from a user that was deleted
+		"(id lockstep >/dev/null 2>&1 || sudo useradd --system --gid lockstep --home-dir /var/lib/lockstep --shell /usr/sbin/nologin lockstep)",
 		"sudo install -d -o lockstep -g lockstep -m 0750 /var/lib/lockstep",
 	}
 	if !isSameFile(program, unitProgram) {

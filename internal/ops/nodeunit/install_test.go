@@ -27,7 +27,8 @@ func bareMachine(t *testing.T) string {
 	}
 
 	writeScript(t, root+"/bin/id", `test -e "$ROOT/user"`)
-	writeScript(t, root+"/bin/useradd", `test ! -e "$ROOT/user" && echo "$*" >"$ROOT/user"`)
+	writeScript(t, root+"/bin/groupadd", `test "$2" = --force && touch "$ROOT/group"`)
+	writeScript(t, root+"/bin/useradd", `test -e "$ROOT/group" && test "$2" = --gid && test ! -e "$ROOT/user" && echo "$*" >"$ROOT/user"`)
 	writeScript(t, root+"/bin/sudo", `if [ "$2" = -d ]; then test -e "$ROOT/user" && mkdir -p "$9"; else "$@"; fi`)
 	writeScript(t, root+"/bin/systemctl", `if [ "$1" = daemon-reload ]; then cp "$ROOT"/etc/systemd/system/* "$ROOT/loaded"
 		elif [ -s "$ROOT/loaded/$3" ]; then echo LoadState=loaded
