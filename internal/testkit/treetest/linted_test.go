@@ -4,7 +4,7 @@ import (
 	"go/build"
 	"io"
 	"io/fs"
-	"os/exec"
+	"os"
 	"path"
 	"regexp"
 	"slices"
@@ -43,11 +43,11 @@ func TestEveryBuildTagIsLinted(t *testing.T) {
 
 func TestEveryModuleIsLinted(t *testing.T) {
 	linted := setting(t, "Makefile", `^OTHER_MODULES +:= (.*)`)
-	listed, err := exec.Command("git", "-C", "../../..", "ls-files", "*/go.mod").Output()
-	if err != nil {
-		t.Skipf("cannot run: git lists no files: %v", err)
-	}
-	for file := range strings.FieldsSeq(string(listed)) {
+	for _, s := range sources(t) {
+		file := path.Join(path.Dir(s.path), "go.mod")
+		if _, err := os.Stat(path.Join("../../..", file)); err != nil || file == "go.mod" {
+			continue
+		}
 		if !slices.Contains(linted, path.Dir(file)) {
 			t.Errorf("make lint leaves out the module %s: add it to OTHER_MODULES in the Makefile", path.Dir(file))
 		}
