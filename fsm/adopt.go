@@ -143,6 +143,8 @@ type AdoptTopic struct {
 
 	// WasInUse says that a restore has deleted a topic of this name under its clients. From PauseLevel on.
 	WasInUse bool `json:"was_in_use,omitempty"`
+	// Continues names that topic, so that its producers' retries are recognized. From PauseLevel on.
+	Continues *Continued `json:"continues,omitempty"`
 }
 
 // AdoptedOffset is an offset that a consumer group had committed.
@@ -253,6 +255,7 @@ func (c *Catalog) adoptTopic(a *AdoptTopic, clockMs int64) Result {
 	t.EpochOffset = c.adoptedEpochOffset(a)
 	t.RestoredFrom = a.RestoredFrom
 	t.Recreated = a.WasInUse // running producers continue their transactions
+	t.LastBatches = c.continuedBatches(a.Continues)
 	t.Groups = c.spread(nil, t.ID, int32(len(a.Adopted.Partitions)), a.Groups)
 	if a.Replaces != nil {
 		c.replaceTopic(t, a)

@@ -78,4 +78,5 @@ func (c *Catalog) setWaiting(names []string) {
 			c.Adoption.Waiting = append(c.Adoption.Waiting, name)
 		}
 	}
+	c.forgetLastBatches()
 }

@@ -68,6 +68,7 @@ type CatalogTopic struct {
 	// From PauseLevel on.
 	Pause          *Pause          `json:"pause,omitempty"`
 	RestoreSources []RestoreSource `json:"restore_sources,omitempty"` // set if a restore has deleted the topic; see ForRestore
+	LastBatches    LastBatches     `json:"last_batches,omitempty"`    // set while a restore deletes the topic, or until a restored one is open
 }
 
 // CatalogNode is a node in the catalog.
@@ -352,6 +353,7 @@ func (c *Catalog) topicOpened(a *TopicOpened) (Result, bool) {
 	c.edit(t, func(t *CatalogTopic) {
 		t.Opened = a.Partitions
 		t.Replaces = nil
+		t.LastBatches = nil
 		if int(t.Opened) == len(t.Groups) {
 			t.State = TopicLive
 		}
@@ -374,6 +376,7 @@ func (c *Catalog) deleteTopic(a *DeleteTopic, clockMs int64) (Result, bool) {
 		t.State = TopicDeleting
 		if a.ForRestore != nil {
 			t.RestoreSources = a.ForRestore.Sources
+			t.LastBatches = a.ForRestore.LastBatches
 		}
 	})
 	c.rememberDeleted(t, a.Term)

@@ -187,12 +187,15 @@ type Open struct {
 	HasGap bool `json:"has_gap,omitempty"`
 	// Pause is CatalogTopic.Pause.
 	Pause *Pause `json:"pause,omitempty"`
+	// LastBatches is CatalogTopic.LastBatches for the Partitions. Only the command has it.
+	LastBatches LastBatches `json:"last_batches,omitempty"`
 }
 
 // Open returns the command that creates some of the topic's partitions. catalogIndex is the catalog version that the proposer read.
 func (t *CatalogTopic) Open(catalogIndex uint64, partitions []int32) Open {
 	return Open{CatalogIndex: catalogIndex, Topic: t.ID, Name: t.Name, Total: int32(len(t.Groups)),
-		Partitions: partitions, Config: t.Config, Revision: t.Revision, Adopted: t.Adopted, Recreated: t.Recreated, Pause: t.Pause}
+		Partitions: partitions, Config: t.Config, Revision: t.Revision, Adopted: t.Adopted, Recreated: t.Recreated, Pause: t.Pause,
+		LastBatches: t.LastBatches.of(partitions)}
 }
 
 // OpenKind returns the kind of the commands that Open returns.

@@ -27,6 +27,8 @@ type FinalEnds struct {
 	Ends  []int64 `json:"ends"` // by partition; may be UnknownEnd
 	// RestoreSources is CatalogTopic.RestoreSources, until a topic of this name is restored.
 	RestoreSources []RestoreSource `json:"restore_sources,omitempty"`
+	// LastBatches is CatalogTopic.LastBatches, while clients wait for the name.
+	LastBatches LastBatches `json:"last_batches,omitempty"`
 }
 
 // FinalEnds returns the deleted topics whose log end offsets the catalog remembers, the oldest first.
@@ -49,7 +51,11 @@ func (c *Catalog) rememberEnds(t *CatalogTopic, ends []int64) {
 	if !validEnds(ends) {
 		return
 	}
-	c.names.finalEnds = append(c.names.finalEnds, FinalEnds{Topic: t.ID, Name: t.Name, Ends: ends, RestoreSources: t.RestoreSources})
+	deleted := FinalEnds{Topic: t.ID, Name: t.Name, Ends: ends, RestoreSources: t.RestoreSources}
+	if t.RestoreSources != nil {
+		deleted.LastBatches = t.LastBatches
+	}
+	c.names.finalEnds = append(c.names.finalEnds, deleted)
 	for exceedsFinalLimits(c.names.finalEnds) {
 		c.names.finalEnds = slices.Delete(c.names.finalEnds, 0, 1)
 	}

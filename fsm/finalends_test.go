@@ -50,7 +50,7 @@ func TestFinalEndsSurviveARecreatedTopicAndASnapshot(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := []FinalEnds{{1, "orders", []int64{200, UnknownEnd}, nil}, {2, "orders", []int64{5}, nil}}
+	want := []FinalEnds{{Topic: 1, Name: "orders", Ends: []int64{200, UnknownEnd}}, {Topic: 2, Name: "orders", Ends: []int64{5}}}
 	if got := decoded.Catalog.FinalEnds(); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}

@@ -325,6 +325,7 @@ func (g *Group) open(a *Open) Result {
 			g.Partitions[tp].producers.protected = g.ProtectsProducers
 			if log := a.Adopted.partition(n); log != nil {
 				g.Partitions[tp].remember(log.Senders, a.Adopted.OwnProducers, g.ClockMs)
+				g.Partitions[tp].remember(a.LastBatches[n], true, g.ClockMs)
 			}
 			if g.KeepsSpans {
 				g.Partitions[tp].beginSpans(g.ClockMs)
@@ -335,6 +336,7 @@ func (g *Group) open(a *Open) Result {
 	if len(r.Partitions) > 0 {
 		g.PartitionsVersion++
 	}
+	a.LastBatches = nil
 	old := g.Topics[a.Topic]
 	a.HasGap = old != nil && old.HasGap || a.Adopted.reservesOffsets()
 	if len(r.Partitions) > 0 || old != nil {

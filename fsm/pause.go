@@ -41,6 +41,8 @@ type ForRestore struct {
 	Partitions int32  `json:"partitions"`
 	// Sources are what the restore will write. The catalog keeps them, so that another node can repeat it.
 	Sources []RestoreSource `json:"sources"`
+	// LastBatches are those of the paused topic.
+	LastBatches LastBatches `json:"last_batches,omitempty"`
 }
 
 func (c *Catalog) pauseTopic(a *PauseTopic) Result {
@@ -117,8 +119,7 @@ func (g *Group) isPaused(topic, transaction uint64) bool {
 	return transaction == 0 || transaction >= o.Pause.TransactionsBelow
 }
 
-// judgeUnlessPaused is judge for a partition that may be paused. A pause still recognizes a duplicate, which the restored
-// partition would not.
+// judgeUnlessPaused is judge for a partition that may be paused. A pause still recognizes a duplicate.
 func (p *Partition) judgeUnlessPaused(paused bool, s kafkawire.Sender, offset, nowMs int64) PartResult {
 	if !paused {
 		return p.judge(s, offset, nowMs)

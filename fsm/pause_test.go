@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"slices"
 	"testing"
 
@@ -70,5 +71,78 @@ func TestRestoreDeletesOnlyATopicThatHasStayedPaused(t *testing.T) {
 	catalog := reload(t, c.Group).Catalog
 	if ends := catalog.FinalEnds(); !slices.Equal(ends[0].RestoreSources, sources) || !slices.Equal(catalog.Adoption.Waiting, []string{"t"}) {
 		t.Errorf("the catalog has %+v, and clients wait for %q", ends, catalog.Adoption.Waiting)
+	}
+}
+
+// deletedForRestore returns a catalog in which a restore has deleted topic t, and that topic's id.
+func deletedForRestore(t *testing.T, batches LastBatches) (*machine, uint64) {
+	m := catalogAtLevel(t, PauseLevel)
+	do := func(kind Kind, body any) Result { return m.want("a step of the restore", Control(kind, body), Done, 0) }
+	id := do(KindCreateTopic, CreateTopic{Name: "t", Partitions: 2, Groups: 1}).Topic
+	do(KindPauseTopic, PauseTopic{Topic: id, Pause: &Pause{Node: 1}})
+	do(KindTopicConfigured, TopicConfigured{Topic: id, Revision: 1})
+	do(KindDeleteTopic, DeleteTopic{Topic: id, ForRestore: &ForRestore{Revision: 1, Partitions: 2, Sources: []RestoreSource{{Topic: id}}, LastBatches: batches}})
+	m.Group = reload(t, m.Group)
+	do(KindTopicClosed, TopicClosed{Topic: id, Ends: []int64{9, 0}})
+	m.Group = reload(t, m.Group)
+	return m, id
+}
+
+// openRestored adopts topic t with the offsets 2 to 8 of the deleted topic at 12 to 18, and returns its first partition.
+func (m *machine) openRestored(deleted uint64) TP {
+	id := m.want("reserve", Control(KindReserveTopic, ReserveTopic{Name: "t"}), Done, 0).Topic
+	m.want("adopt", Control(KindAdoptTopic, AdoptTopic{Topic: id, Name: "t", Groups: 1, RestoredFrom: "point",
+		Adopted:   &Adopted{Sources: []string{"copy"}, Partitions: []AdoptedPartition{{End: 19}, {}}},
+		Continues: &Continued{Topic: deleted, Partitions: []ContinuedLog{{Start: 2, Shift: 10}, {}}}}), Done, 0)
+	topic := m.Catalog.Topics[id]
+	m.want("open", Control(topic.OpenKind(), topic.Open(m.Index, []int32{0, 1})), Done, 0)
+	m.want("opened", Control(KindTopicOpened, TopicOpened{Topic: id, Partitions: 2}), Done, 0)
+	return TP{Topic: id}
+}
+
+func TestRestoredPartitionRecognizesRetries(t *testing.T) {
+	const producer, removed = ClientProducerBase + 1, ClientProducerBase + 2
+	batches := LastBatches{0: {{Producer: removed, Count: 2}, {Producer: producer, Count: 1, Offset: 2}, {Producer: producer, Sequence: 1, Count: 3, Offset: 6}}}
+
+	m, deleted := deletedForRestore(t, batches)
+	tp := m.openRestored(deleted)
+	for _, step := range []struct {
+		batch   batchSpec
+		verdict Verdict
+		offset  int64
+	}{
+		{batchSpec{pid: producer}, Duplicate, 12},
+		{batchSpec{pid: producer, seq: 1, count: 3}, Duplicate, 16},
+		{batchSpec{pid: producer, seq: 4}, Appended, 19},
+		{batchSpec{pid: removed, seq: 2}, Appended, 20},
+	} {
+		if r := m.applyOne(AppendCommand(tp, makeBatch(step.batch))); r.Verdict != step.verdict || r.BaseOffset != step.offset {
+			t.Errorf("%+v gets %+v", step.batch, r)
+		}
+	}
+	if bytes.Contains(m.Encode(), []byte("last_batches")) {
+		t.Error("the state keeps the batches after the topic is open")
+	}
+
+	m, deleted = deletedForRestore(t, batches)
+	m.want("the name is free", Control(KindNoteBrokerTopics, NoteBrokerTopics{}), Done, 0)
+	if r := m.applyOne(AppendCommand(m.openRestored(deleted), makeBatch(batchSpec{pid: producer}))); r.Verdict != Appended {
+		t.Errorf("a producer that has seen the deletion, and begins again, gets %+v", r)
+	}
+}
+
+func TestLastBatchesAreThoseOfRecentProducers(t *testing.T) {
+	m := openMachine(t)
+	m.send(batchSpec{pid: 4})
+	for range ProducerProtectionMs/MaxElapsedMs + 1 {
+		m.entry(MaxElapsedMs)
+	}
+	m.send(batchSpec{pid: 5})
+	m.send(batchSpec{pid: 6, count: 2})
+	m.send(batchSpec{pid: 5, seq: 1})
+
+	want := []AdoptedBatch{{Producer: 5, Count: 1, Offset: 1}, {Producer: 6, Count: 2, Offset: 2}, {Producer: 5, Sequence: 1, Count: 1, Offset: 4}}
+	if got := m.LastBatches(testTP.Topic); got.Count() != len(want) || !slices.Equal(got[testTP.Partition], want) {
+		t.Errorf("the last batches are %+v", got)
 	}
 }

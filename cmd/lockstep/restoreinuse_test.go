@@ -14,11 +14,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"lockstep/configs"
 	"lockstep/internal/admin"
 	"lockstep/internal/backup/restore"
 	"lockstep/internal/sys/watch"
+	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
 )
 
@@ -287,4 +289,54 @@ func TestBrokenBackupStopsNoClient(t *testing.T) {
 	if files, err := os.ReadDir(store); err != nil || len(files) > 0 {
 		t.Errorf("the store has %v: %v", files, err)
 	}
+}
+
+// sendBatch sends a batch of an idempotent producer to partition 0 of orders, through the partition's leader.
+func (c *inCluster) sendBatch(producer int64, sequence int32) kmsg.ProduceResponseTopicPartition {
+	c.t.Helper()
+	var topic *proxy.Topic
+	c.shown(1, "that orders has a leader", func(v *proxy.View) bool {
+		topic = v.Topics.Named("orders")
+		return topic != nil && topic.Partitions[0].Leader > 0
+	})
+	batch := clustertest.Batch(producer, sequence, fmt.Sprint("batch-", sequence))
+	req := &kmsg.ProduceRequest{Acks: -1, TimeoutMillis: 30_000,
+		Topics: []kmsg.ProduceRequestTopic{{Topic: "orders", Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}}}}}
+	versions := kversion.V3_0_0() // these name the topic
+	resp, err := req.RequestWith(c.ctx, c.client(c.kafka(topic.Partitions[0].Leader), kgo.MaxVersions(versions)).SeedBrokers()[0])
+	c.must(err)
+	return resp.Topics[0].Partitions[0]
+}
+
+// The producer has lost its responses, and is not heard again until the restore is over.
+func TestRetryAfterARestoreIsStoredOnce(t *testing.T) {
+	c := startConfigured(t, 0, withBackup(t, t.TempDir()))
+	c.awaitOutput(1, statusCommand, nil, 0, `backup: complete`)
+	c.createTopic(1, "orders", 1)
+	want := c.produce(c.client(c.kafka(1)), "orders", "old", 1, 3)[0]
+	c.prints(1, backupCommand, []string{"now"}, 0)
+	c.deleteTopic(1, "orders")
+	c.createTopic(1, "orders", 1)
+
+	producer := c.request(1, kmsg.NewPtrInitProducerIDRequest()).(*kmsg.InitProducerIDResponse).ProducerID
+	send := func(sequence int32, offset int64) {
+		t.Helper()
+		if got := c.sendBatch(producer, sequence); got.ErrorCode != 0 || got.BaseOffset != offset {
+			t.Fatalf("batch %d is at offset %d, want %d: %v", sequence, got.BaseOffset, offset, kerr.ErrorForCode(got.ErrorCode))
+		}
+	}
+	send(0, 0)
+	send(1, 1)
+	want = append(want, "batch-0", "batch-1")
+	want = append(want, c.produce(c.client(c.kafka(1)), "orders", "other", 1, 2)[0]...)
+
+	c.prints(2, restoreCommand, []string{"orders", "--yes"}, 0, `0 to 3 become 3 to 6`)
+	send(0, 3)
+	send(1, 4)
+	send(2, 7)
+	want = append(want, "batch-2")
+	if got := c.read(c.kafka(1), "orders", 0, len(want)); !slices.Equal(got, want) {
+		t.Errorf("the topic has %q", got)
+	}
+	c.identical()
 }

@@ -58,7 +58,8 @@ type Restored struct {
 	Epochs       []int32                 // as in fsm.KnownAs
 	EpochOffset  int32                   // as in fsm.AdoptTopic
 	LastProducer int64
-	KafkaID      [16]byte // of the topic that the restore has taken from its running clients; zero if there was none
+	KafkaID      [16]byte       // of the topic that the restore has taken from its running clients; zero if there was none
+	Continues    *fsm.Continued // as in fsm.AdoptTopic
 	Logs         foreigntopics.RestoredLogs
 }
 
@@ -125,6 +126,15 @@ func (a *Adopter) unfinishedRestores() (names []string) {
 		}
 	})
 	return slices.Compact(slices.Sorted(slices.Values(names)))
+}
+
+// stillRestored returns those of the waiting names whose topic a running restore may have deleted. Its node lists such a name only
+// once it has applied the deletion, and a gap would make the catalog forget the topic's fsm.LastBatches.
+func (a *Adopter) stillRestored(waiting []string) []string {
+	if !a.anyRestores() {
+		return nil
+	}
+	return slices.DeleteFunc(a.unfinishedRestores(), func(name string) bool { return !slices.Contains(waiting, name) })
 }
 
 // RestoreFindings warns of records that only the backup has, and that no node is restoring. Only the catalog's leader does.
@@ -287,6 +297,7 @@ func (a *Adopter) AdoptRestored(ctx context.Context, t Restored) error {
 	command.EpochOffset = t.EpochOffset
 	command.RestoredFrom = t.Point
 	command.WasInUse = t.KafkaID != [16]byte{}
+	command.Continues = t.Continues
 	if t.Epochs != nil || command.WasInUse {
 		command.KnownAs = &fsm.KnownAs{ID: t.KafkaID, Epochs: t.Epochs}
 	}

@@ -67,7 +67,8 @@ func (l *topicLister) note(ctx context.Context, r *ForeignReport) error {
 	if !known.Done && missing != "" {
 		return nil
 	}
-	var waiting, deleted []string
+	var deleted []string
+	waiting := l.adopter.stillRestored(known.Waiting)
 	if len(r.Silent) > 0 { // keep the names that an unreachable broker may hold
 		waiting = slices.Clone(known.Waiting)
 	}

@@ -3,6 +3,8 @@ package requests
 import (
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 	"slices"
 
 	"lockstep/fsm"
@@ -62,6 +64,37 @@ func (rq *Requests) hasTransactions(topic, below uint64) (has bool) {
 		}
 	})
 	return has
+}
+
+// LastBatches returns the batches that a topic's producers may retry, once this node has applied the pause of the given revision.
+func (rq *Requests) LastBatches(ctx context.Context, topic, revision uint64) (fsm.LastBatches, error) {
+	var groups []uint32
+	rq.node.Catalog().Read(func(g *fsm.Group) {
+		if t := g.Catalog.Topics[topic]; t != nil {
+			groups = slices.Compact(slices.Sorted(slices.Values(t.Groups)))
+		}
+	})
+
+	all := make(fsm.LastBatches)
+	for _, id := range groups {
+		for !rq.addLastBatches(all, id, topic, revision) {
+			if !watch.Pause(ctx, retryEvery) {
+				return nil, fmt.Errorf("this node has not applied the pause in Raft group %d: %w", id, context.Cause(ctx))
+			}
+		}
+	}
+	return all, nil
+}
+
+// addLastBatches reports whether this node has the topic's revision in a Raft group, and adds that group's batches if so.
+func (rq *Requests) addLastBatches(all fsm.LastBatches, group uint32, topic, revision uint64) (applied bool) {
+	rq.node.Group(group).Read(func(g *fsm.Group) {
+		if o := g.Topics[topic]; o != nil && o.Revision >= revision {
+			maps.Copy(all, g.LastBatches(topic))
+			applied = true
+		}
+	})
+	return applied
 }
 
 // ResumeTopic ends a topic's pause. A DeletePaused whose outcome is unknown cannot take effect afterwards.

@@ -107,6 +107,7 @@ func mergeSpans(atPoint *format.State, spans []*archive.Span, firstFree []int64)
 		topic.Partitions = max(topic.Partitions, span.Last.Topics[span.Topic].Partitions)
 	}
 
+	m.continues = &fsm.Continued{Topic: spans[len(spans)-1].Topic}
 	m.state = new(*atPoint)
 	m.state.Topics = map[uint64]format.Topic{m.topic: topic}
 	m.state.Partitions = make(map[format.TP]format.Partition)
@@ -142,6 +143,9 @@ func (m *merged) placePartition(n int32, free int64) {
 			m.summary.Moves = append(m.summary.Moves, Move{Partition: n, First: log.start, Last: log.end - 1, To: log.start + log.shift})
 		}
 		m.count(i, log, last)
+		if i == len(m.spans)-1 {
+			m.continues.Partitions = append(m.continues.Partitions, fsm.ContinuedLog{Start: log.start, Shift: log.shift})
+		}
 
 		for _, src := range span.Sources {
 			for r := range src.Runs[at] {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"lockstep/fsm"
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
 	"lockstep/internal/replica/offsetgap"
@@ -91,8 +92,9 @@ func choosePoint(ctx context.Context, a *archive.Archive, req Request, target Ta
 
 // contents is what a restore writes.
 type contents struct {
-	sources []archive.Source
-	state   *format.State // as it is after the restore
+	sources   []archive.Source
+	state     *format.State  // as it is after the restore
+	continues *fsm.Continued // set for a merge
 }
 
 // loadContents reads the headers of the plan's restore points.

@@ -48,7 +48,7 @@ func (r *Restorer) run(ctx context.Context, p *Plan) {
 	lastLogged := ""
 	for range watch.Retries(ctx, minPause, maxPause) {
 		err := r.try(ctx, p)
-		if err == nil || errors.Is(err, errNameTaken) || errors.Is(err, errDeletedByOther) || errors.Is(err, errPauseTooLong) {
+		if err == nil || endsRestore(err) {
 			last := Progress{Plan: p.ID, Total: p.totalBytes(), Done: err == nil}
 			if err != nil {
 				last.Problem = err.Error()
@@ -256,6 +256,7 @@ func (a *attempt) adopt(ctx context.Context, t Topic) error {
 	restored.Offsets = withAddedPartitions(a.offsets[t.ID], s.Topics[t.ID].Partitions, t.Partitions)
 	if p.Merge != nil {
 		restored.KafkaID = p.Merge.KafkaID
+		restored.Continues = a.continues
 	}
 	if name, _ := format.ParseName(p.Point); name.Generation.ClusterFolder != r.cfg.Target().Folder {
 		restored.LastProducer = fsm.ProducerIDAfter(s.Cluster.NextProducer, time.Now().UnixMicro())

@@ -33,15 +33,24 @@ type InUse interface {
 	// LogEnds returns the log end offset of every partition.
 	LogEnds(ctx context.Context) (map[fsm.TP]int64, error)
 	PauseTopic(ctx context.Context, topic uint64) (revision uint64, err error)
+	LastBatches(ctx context.Context, topic, revision uint64) (fsm.LastBatches, error)
 	ResumeTopic(ctx context.Context, topic uint64) error
 	DeletePaused(ctx context.Context, topic uint64, condition fsm.ForRestore) error
 	RemoveMembers(ctx context.Context, groups [][]byte) error
 }
 
 var (
-	errDeletedByOther = errors.New("the topic in use was deleted by somebody else meanwhile: run lockstep restore again")
-	errPauseTooLong   = fmt.Errorf("the topic stays as it was, because its producers would have had to wait for over %s", longestPause)
+	errDeletedByOther   = errors.New("the topic in use was deleted by somebody else meanwhile: run lockstep restore again")
+	errPauseTooLong     = fmt.Errorf("the topic stays as it was, because its producers would have had to wait for over %s", longestPause)
+	errTooManyProducers = fmt.Errorf("the topic stays as it was, because its producers may retry over %d batches: stop some of them and wait %d minutes, or %s",
+		fsm.MaxLastBatches, fsm.ProducerProtectionMs/60_000, otherNameAdvice)
 )
+
+// endsRestore reports whether another attempt is pointless after an error.
+func endsRestore(err error) bool {
+	final := []error{errNameTaken, errDeletedByOther, errPauseTooLong, errTooManyProducers}
+	return slices.ContainsFunc(final, func(target error) bool { return errors.Is(err, target) })
+}
 
 // topicInUse is what the catalog says of Merge.InUse.
 type topicInUse struct {
@@ -124,6 +133,13 @@ func (r *Restorer) pauseAndDelete(ctx context.Context, p *Plan, checked map[uint
 	if err != nil {
 		return fmt.Errorf("pause the topic's producers: %w", err)
 	}
+	batches, err := r.cfg.InUse.LastBatches(ctx, id, revision)
+	if err != nil {
+		return err
+	}
+	if batches.Count() > fsm.MaxLastBatches {
+		return errTooManyProducers
+	}
 	m, err := r.catchUp(ctx, p, checked)
 	if err != nil {
 		return err
@@ -141,7 +157,7 @@ func (r *Restorer) pauseAndDelete(ctx context.Context, p *Plan, checked map[uint
 
 	partitions := last.Topics[id].Partitions
 	r.log.Info("deleting a topic in order to restore it; the backup has all its records", "topic", p.Topics[0].Name, "offsets", m.summary.Kept)
-	return r.cfg.InUse.DeletePaused(ctx, id, fsm.ForRestore{Revision: revision, Partitions: partitions, Sources: p.Merge.Sources})
+	return r.cfg.InUse.DeletePaused(ctx, id, fsm.ForRestore{Revision: revision, Partitions: partitions, Sources: p.Merge.Sources, LastBatches: batches})
 }
 
 // catchUp takes a restore point, reads back what the restore needs, and extends the plan to that point. checked has the ids of the

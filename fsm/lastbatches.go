@@ -1,0 +1,101 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+)
+
+// A producer that has lost a response may retry its batch after a restore has deleted the topic and written it again; see Pause.
+// The catalog therefore carries the producers' last batches from the deletion to the Open of the restored partitions. They travel in
+// commands, because no verdict may depend on another partition.
+
+// MaxLastBatches limits a topic's LastBatches, which must fit into one entry.
+const MaxLastBatches = 50_000
+
+// LastBatches are the batches that producers may still retry, by partition and by ascending offset. They are never modified.
+type LastBatches map[int32][]AdoptedBatch
+
+// Count returns the number of batches in all partitions.
+func (l LastBatches) Count() (n int) {
+	for _, batches := range l {
+		n += len(batches)
+	}
+	return n
+}
+
+// of returns the batches of some partitions, or nil if they have none.
+func (l LastBatches) of(partitions []int32) LastBatches {
+	some := make(LastBatches)
+	for _, n := range partitions {
+		if len(l[n]) > 0 {
+			some[n] = l[n]
+		}
+	}
+	if len(some) == 0 {
+		return nil
+	}
+	return some
+}
+
+// LastBatches returns the batches of a topic's producers that have written within ProducerProtectionMs.
+func (g *Group) LastBatches(topic uint64) LastBatches {
+	all := make(LastBatches)
+	for p := range g.PartitionsOf(topic) {
+		batches := slices.DeleteFunc(p.RememberedBatches(), func(b AdoptedBatch) bool {
+			return g.ClockMs-p.producers.get(b.Producer).usedMs > ProducerProtectionMs
+		})
+		slices.SortFunc(batches, func(a, b AdoptedBatch) int { return cmp.Compare(a.Offset, b.Offset) })
+		if len(batches) > 0 {
+			all[p.TP.Partition] = batches
+		}
+	}
+	return all
+}
+
+// Continued says where a restored topic has the records of the topic that the restore has deleted.
+type Continued struct {
+	Topic      uint64         `json:"topic"`
+	Partitions []ContinuedLog `json:"partitions"`
+}
+
+// ContinuedLog says that the records from Start on were written again, at offsets that are higher by Shift.
+type ContinuedLog struct {
+	Start int64 `json:"start,omitempty"`
+	Shift int64 `json:"shift,omitempty"`
+}
+
+// continuedBatches returns the last batches of a deleted topic, with their offsets in the restored one. continued may be nil.
+func (c *Catalog) continuedBatches(continued *Continued) LastBatches {
+	if continued == nil {
+		return nil
+	}
+	i := slices.IndexFunc(c.names.finalEnds, func(deleted FinalEnds) bool { return deleted.Topic == continued.Topic })
+	if i < 0 {
+		return nil
+	}
+
+	moved := make(LastBatches)
+	for n, log := range continued.Partitions {
+		for _, b := range c.names.finalEnds[i].LastBatches[int32(n)] {
+			if b.Offset+int64(b.Count) > log.Start {
+				b.Offset += log.Shift
+				moved[int32(n)] = append(moved[int32(n)], b)
+			}
+		}
+	}
+	if len(moved) == 0 {
+		return nil
+	}
+	return moved
+}
+
+// forgetLastBatches drops those of the names for which clients no longer wait. A client that sees a topic's deletion may begin its
+// sequences again, and its new batches must not be taken for retries.
+func (c *Catalog) forgetLastBatches() {
+	for i := range c.names.finalEnds {
+		deleted := &c.names.finalEnds[i]
+		if deleted.LastBatches != nil && !slices.Contains(c.Adoption.Waiting, deleted.Name) {
+			deleted.LastBatches = nil
+		}
+	}
+}
