@@ -189,6 +189,8 @@ type Open struct {
 	Pause *Pause `json:"pause,omitempty"`
 	// LastBatches is CatalogTopic.LastBatches for the Partitions. Only the command has it.
 	LastBatches LastBatches `json:"last_batches,omitempty"`
+	// Continues says that the partitions were opened with LastBatches. Only the state has it.
+	Continues bool `json:"continues,omitempty"`
 }
 
 // Open returns the command that creates some of the topic's partitions. catalogIndex is the catalog version that the proposer read.

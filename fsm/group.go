@@ -289,7 +289,7 @@ func (g *Group) append(a appendArgs, log gains) Result {
 	if !ok {
 		return g.notOpen(a.tp)
 	}
-	r := p.admit(a.batch, g.isPaused(a.tp.Topic, 0), g.ClockMs)
+	r := p.admit(a.batch, g.rules(a.tp, 0), g.ClockMs)
 	if r.Verdict == Appended {
 		log.appendGap(p)
 		log.append(p, p.End().Place(p.TP.Topic, a.batch))
@@ -336,8 +336,9 @@ func (g *Group) open(a *Open) Result {
 	if len(r.Partitions) > 0 {
 		g.PartitionsVersion++
 	}
-	a.LastBatches = nil
 	old := g.Topics[a.Topic]
+	a.Continues = old != nil && old.Continues || a.LastBatches != nil
+	a.LastBatches = nil
 	a.HasGap = old != nil && old.HasGap || a.Adopted.reservesOffsets()
 	if len(r.Partitions) > 0 || old != nil {
 		g.Topics[a.Topic] = a

@@ -98,7 +98,7 @@ func (m *machine) send(s batchSpec) Result {
 
 // take appends a batch without an entry around it.
 func (p *Partition) take(b kafkawire.Batch, nowMs int64) {
-	if p.admit(b, false, nowMs).Verdict == Appended {
+	if p.admit(b, restoreRules{}, nowMs).Verdict == Appended {
 		p.append(p.End().Place(p.TP.Topic, b))
 	}
 }

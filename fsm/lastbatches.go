@@ -3,6 +3,10 @@ package fsm
 import (
 	"cmp"
 	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/kafkawire"
 )
 
 // A producer that has lost a response may retry its batch after a restore has deleted the topic and written it again; see Pause.
@@ -10,7 +14,7 @@ import (
 // commands, because no verdict may depend on another partition.
 
 // MaxLastBatches limits a topic's LastBatches, which must fit into one entry.
-const MaxLastBatches = 50_000
+const MaxLastBatches = 100_000
 
 // LastBatches are the batches that producers may still retry, by partition and by ascending offset. They are never modified.
 type LastBatches map[int32][]AdoptedBatch
@@ -97,5 +101,20 @@ func (c *Catalog) forgetLastBatches() {
 		if deleted.LastBatches != nil && !slices.Contains(c.Adoption.Waiting, deleted.Name) {
 			deleted.LastBatches = nil
 		}
+	}
+}
+
+// forgetIfOutOfOrder lets a producer's first new batch after a restore have any sequence. Clients such as aiokafka give up
+// batches while the topic is away, and then continue after them in the same epoch.
+func (p *Partition) forgetIfOutOfOrder(s kafkawire.Sender, restoredEnd int64) {
+	if restoredEnd == 0 || s.Sequence < 0 {
+		return
+	}
+	pr := p.producers.get(s.ID)
+	if pr == nil || pr.kept == 0 || pr.offsets[pr.kept-1] >= restoredEnd {
+		return
+	}
+	if pr.check(s, restoredEnd).Code == kerr.OutOfOrderSequenceNumber.Code {
+		p.forgetProducer(s.ID)
 	}
 }

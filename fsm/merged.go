@@ -92,10 +92,10 @@ func (g *Group) appendMerged(a *mergedArgs, log gains) Result {
 		return g.notOpen(a.tp)
 	}
 	r := Result{TP: a.tp, BaseOffset: p.FirstNewOffset(), LogStart: p.LogStart, PartCount: int32(a.parts())}
-	paused := g.isPaused(a.tp.Topic, 0)
+	rules := g.rules(a.tp, 0)
 	for i := range a.parts() {
 		s := a.sender(i)
-		part := p.judgeUnlessPaused(paused, s, r.EndOffset(), g.ClockMs)
+		part := p.judgeBy(rules, s, r.EndOffset(), g.ClockMs)
 		if part.Verdict == Appended {
 			r.Count += s.Count
 		} else if r.Parts == nil {

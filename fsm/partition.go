@@ -83,7 +83,7 @@ func (p *Partition) setEnd(end partlog.Position) {
 }
 
 // admit validates a client's batch. If the verdict is Appended, the caller must append it.
-func (p *Partition) admit(b kafkawire.Batch, paused bool, nowMs int64) Result {
+func (p *Partition) admit(b kafkawire.Batch, rules restoreRules, nowMs int64) Result {
 	r := Result{Kind: KindAppend, TP: p.TP, LogStart: p.LogStart}
 	if why := invalidReason(b, false); why != "" {
 		r.Verdict = Rejected
@@ -91,7 +91,7 @@ func (p *Partition) admit(b kafkawire.Batch, paused bool, nowMs int64) Result {
 		r.Message = why
 		return r
 	}
-	part := p.judgeUnlessPaused(paused, b.Sender(), p.FirstNewOffset(), nowMs)
+	part := p.judgeBy(rules, b.Sender(), p.FirstNewOffset(), nowMs)
 	r.Verdict = part.Verdict
 	r.Code = part.Code
 	r.BaseOffset = part.BaseOffset

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -95,6 +96,35 @@ func (c *Catalog) RestoresTopicInUse() bool {
 	return c.UnfinishedRestores() != nil
 }
 
+// RewrittenTopic is a topic that has no partitions while it is written or adopted again. Its producers' batches are remembered, so
+// clients must not conclude that it was deleted.
+type RewrittenTopic struct {
+	Name       string
+	KafkaID    [16]byte
+	Partitions int
+}
+
+// RewrittenTopics returns all such topics, in no order.
+func (c *Catalog) RewrittenTopics() (all []RewrittenTopic) {
+	for t := range c.PendingTopics() {
+		isOpening := t.State == TopicOpening && t.Opened == 0 && t.Adopted != nil && t.Recreated
+		if isOpening || t.RestoreSources != nil {
+			all = append(all, RewrittenTopic{Name: t.Name, KafkaID: t.KafkaID(c.TopicSeed), Partitions: len(t.Groups)})
+		}
+	}
+	if len(c.Adoption.Waiting) == 0 {
+		return all
+	}
+
+	newest := make(map[string]RewrittenTopic)
+	for _, deleted := range c.UnfinishedRestores() {
+		if slices.Contains(c.Adoption.Waiting, deleted.Name) {
+			newest[deleted.Name] = RewrittenTopic{Name: deleted.Name, KafkaID: c.DeletedID(deleted.Name), Partitions: len(deleted.Ends)}
+		}
+	}
+	return slices.AppendSeq(all, maps.Values(newest))
+}
+
 // finishRestore is called when a topic of that name has been restored.
 func (c *Catalog) finishRestore(name string) {
 	for i := range c.names.finalEnds {
@@ -110,18 +140,31 @@ func (c *Catalog) DeletedID(name string) (id [16]byte) {
 	return id
 }
 
-// isPaused reports whether a topic refuses a new batch. transaction is the number of the batch's transaction, or 0.
-func (g *Group) isPaused(topic, transaction uint64) bool {
-	o := g.Topics[topic]
-	if o == nil || o.Pause == nil {
-		return false
-	}
-	return transaction == 0 || transaction >= o.Pause.TransactionsBelow
+// restoreRules are how a restore changes the verdicts of a partition. The zero value changes nothing.
+type restoreRules struct {
+	paused      bool  // the partition refuses new batches
+	restoredEnd int64 // the batches below it are LastBatches
 }
 
-// judgeUnlessPaused is judge for a partition that may be paused. A pause still recognizes a duplicate.
-func (p *Partition) judgeUnlessPaused(paused bool, s kafkawire.Sender, offset, nowMs int64) PartResult {
-	if !paused {
+// rules returns those for a batch. transaction is the number of the batch's transaction, or 0.
+func (g *Group) rules(tp TP, transaction uint64) (r restoreRules) {
+	o := g.Topics[tp.Topic]
+	if o == nil {
+		return r
+	}
+	if o.Pause != nil {
+		r.paused = transaction == 0 || transaction >= o.Pause.TransactionsBelow
+	}
+	if o.Continues {
+		r.restoredEnd = o.AdoptedEnd(tp.Partition)
+	}
+	return r
+}
+
+// judgeBy is judge for a partition that may be paused or restored. A pause still recognizes a duplicate.
+func (p *Partition) judgeBy(rules restoreRules, s kafkawire.Sender, offset, nowMs int64) PartResult {
+	if !rules.paused {
+		p.forgetIfOutOfOrder(s, rules.restoredEnd)
 		return p.judge(s, offset, nowMs)
 	}
 	if n := p.producers.byID[s.ID]; n != 0 && s.Sequence >= 0 {

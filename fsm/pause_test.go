@@ -23,7 +23,7 @@ func TestPausedPartitionTakesOnlyDuplicates(t *testing.T) {
 			t.Errorf("%+v gets %+v", next, r)
 		}
 	}
-	if m.isPaused(testTP.Topic, 8) || !m.isPaused(testTP.Topic, 9) {
+	if m.rules(testTP, 8).paused || !m.rules(testTP, 9).paused {
 		t.Error("only the transactions below the limit may write")
 	}
 
@@ -101,11 +101,21 @@ func (m *machine) openRestored(deleted uint64) TP {
 }
 
 func TestRestoredPartitionRecognizesRetries(t *testing.T) {
-	const producer, removed = ClientProducerBase + 1, ClientProducerBase + 2
-	batches := LastBatches{0: {{Producer: removed, Count: 2}, {Producer: producer, Count: 1, Offset: 2}, {Producer: producer, Sequence: 1, Count: 3, Offset: 6}}}
+	const producer, removed, skipping = ClientProducerBase + 1, ClientProducerBase + 2, ClientProducerBase + 3
+	batches := LastBatches{0: {{Producer: removed, Count: 2}, {Producer: producer, Count: 1, Offset: 2},
+		{Producer: skipping, Sequence: 7, Count: 1, Offset: 3}, {Producer: producer, Sequence: 1, Count: 3, Offset: 6}}}
 
 	m, deleted := deletedForRestore(t, batches)
+	wantRewritten := func(want ...RewrittenTopic) {
+		t.Helper()
+		if got := m.Catalog.RewrittenTopics(); !slices.Equal(got, want) {
+			t.Errorf("the topics that are written again are %+v", got)
+		}
+	}
+	wantRewritten(RewrittenTopic{Name: "t", KafkaID: m.Catalog.TopicSeed.ID(deleted), Partitions: 2})
 	tp := m.openRestored(deleted)
+	wantRewritten()
+	m.Group = reload(t, m.Group)
 	for _, step := range []struct {
 		batch   batchSpec
 		verdict Verdict
@@ -115,6 +125,9 @@ func TestRestoredPartitionRecognizesRetries(t *testing.T) {
 		{batchSpec{pid: producer, seq: 1, count: 3}, Duplicate, 16},
 		{batchSpec{pid: producer, seq: 4}, Appended, 19},
 		{batchSpec{pid: removed, seq: 2}, Appended, 20},
+		{batchSpec{pid: skipping, seq: 12}, Appended, 21}, // it has given up some batches while the topic was away
+		{batchSpec{pid: skipping, seq: 14}, Rejected, 0},
+		{batchSpec{pid: producer, seq: 6}, Rejected, 0},
 	} {
 		if r := m.applyOne(AppendCommand(tp, makeBatch(step.batch))); r.Verdict != step.verdict || r.BaseOffset != step.offset {
 			t.Errorf("%+v gets %+v", step.batch, r)
@@ -126,6 +139,7 @@ func TestRestoredPartitionRecognizesRetries(t *testing.T) {
 
 	m, deleted = deletedForRestore(t, batches)
 	m.want("the name is free", Control(KindNoteBrokerTopics, NoteBrokerTopics{}), Done, 0)
+	wantRewritten()
 	if r := m.applyOne(AppendCommand(m.openRestored(deleted), makeBatch(batchSpec{pid: producer}))); r.Verdict != Appended {
 		t.Errorf("a producer that has seen the deletion, and begins again, gets %+v", r)
 	}

@@ -113,7 +113,7 @@ func (g *Group) appendInTransaction(a *appendInTransactionArgs, log gains) Resul
 	if t := p.transactions.byProducer[a.Producer]; t != nil && t.Number < a.Number {
 		p.writeMarker(t, partlog.Abort, log) // the marker is missing only after a quorum recovery
 	}
-	part := p.judgeUnlessPaused(g.isPaused(a.tp.Topic, a.Number), b.Sender(), p.FirstNewOffset(), g.ClockMs)
+	part := p.judgeBy(g.rules(a.tp, a.Number), b.Sender(), p.FirstNewOffset(), g.ClockMs)
 	r.Verdict = part.Verdict
 	r.Code = part.Code
 	r.BaseOffset = part.BaseOffset

@@ -65,10 +65,18 @@ type Adoption struct {
 	Waiting  []string // sorted
 	// Transactional says that transactional producers were adopted with a broker.
 	Transactional bool
+	// Rewritten has, by name, the waiting topics that clients know from before.
+	Rewritten map[string]RewrittenTopic
 
 	// The ids of the waiting topics are not known, but they are none of the following.
 	OwnIDPrefix [8]byte           // begins every id that the cluster has chosen; zero while topics have no ids
 	DeletedIDs  map[[16]byte]bool // of recently deleted topics
+}
+
+// RewrittenTopic is a topic that is written or adopted again under its clients.
+type RewrittenTopic struct {
+	KafkaID    [16]byte
+	Partitions int
 }
 
 // Awaits reports whether a topic is not in the View, and may be adopted.

@@ -260,11 +260,19 @@ func TestLostRestoreOfATopicInUseIsRepeated(t *testing.T) {
 	c.nodes[2].stopBroker()
 	mend()
 	c.shown(1, "that the name waits", func(v *proxy.View) bool { return v.Awaits("orders") })
+	// A client that misses the topic in the list of all topics would begin its sequences again.
+	listed := c.request(1, kmsg.NewPtrMetadataRequest()).(*kmsg.MetadataResponse).Topics
+	if len(listed) != 1 || listed[0].ErrorCode != 0 || listed[0].TopicID != plan.Merge.KafkaID || listed[0].Partitions[0].Leader != -1 {
+		t.Errorf("while the topic is written again, Metadata lists %+v", listed)
+	}
 	c.stop(2)
 	c.must(os.Remove(filepath.Join(c.nodes[2].cfg.DataDir, restore.FileName)))
 	c.startBroker(2, c.firstBrokerDir(2))
 	c.start(2)
 	c.shown(1, "that the name is free", func(v *proxy.View) bool { return !v.Awaits("orders") })
+	if listed := c.request(1, kmsg.NewPtrMetadataRequest()).(*kmsg.MetadataResponse).Topics; len(listed) > 0 {
+		t.Errorf("when the name is free, Metadata lists %+v", listed)
+	}
 	c.awaitOutput(3, statusCommand, nil, 0, `a restore has deleted topic orders and has not finished`)
 	createAndWrite("third")
 

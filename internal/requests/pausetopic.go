@@ -66,7 +66,7 @@ func (rq *Requests) hasTransactions(topic, below uint64) (has bool) {
 	return has
 }
 
-// LastBatches returns the batches that a topic's producers may retry, once this node has applied the pause of the given revision.
+// LastBatches returns the batches that a topic's producers may retry, once this node has applied the given revision of the topic.
 func (rq *Requests) LastBatches(ctx context.Context, topic, revision uint64) (fsm.LastBatches, error) {
 	var groups []uint32
 	rq.node.Catalog().Read(func(g *fsm.Group) {
@@ -79,7 +79,7 @@ func (rq *Requests) LastBatches(ctx context.Context, topic, revision uint64) (fs
 	for _, id := range groups {
 		for !rq.addLastBatches(all, id, topic, revision) {
 			if !watch.Pause(ctx, retryEvery) {
-				return nil, fmt.Errorf("this node has not applied the pause in Raft group %d: %w", id, context.Cause(ctx))
+				return nil, fmt.Errorf("this node is behind in Raft group %d: %w", id, context.Cause(ctx))
 			}
 		}
 	}

@@ -21,6 +21,7 @@ import (
 //   - Leader epochs follow the terms of the Raft groups, so they may rise by more than one.
 //   - A topic that awaits adoption is LEADER_NOT_AVAILABLE, which clients retry. So is any unknown topic until this
 //     node has heard from the catalog's leader.
+//   - The list of all topics has no such topic, unless clients know it from before. Its partitions then have no leader.
 //   - An auto-created topic is shown with its leaders if it has them within autoCreateWait, unless it was recreated.
 //   - If the authorization probe fails, the connection is closed, so that the client tries another node. A client that
 //     knows no topics yet, and names some, first gets LEADER_NOT_AVAILABLE if the broker is down.
@@ -37,7 +38,7 @@ func metadata(r *request, req *kmsg.MetadataRequest) (kmsg.Response, error) {
 	v := r.viewToList(namesInMetadata(r.Version, req))
 	asked := askedTopics(v, r.Version, req)
 	if asked.all {
-		asked.names = r.allTopics(v)
+		asked.names = withRewritten(v, r.allTopics(v))
 	}
 	allowed := r.mayDescribe(asked.names, asked.all)
 	silent := allowed.Unknown()
@@ -76,6 +77,9 @@ func metadata(r *request, req *kmsg.MetadataRequest) (kmsg.Response, error) {
 		}
 		t := metadataTopic(v, nodes, name, created)
 		r.saveEpochsForLeaders(v.Shown(name), t.Partitions)
+		if asked.all {
+			listRewritten(v, &t)
+		}
 		if req.IncludeTopicAuthorizedOperations && !rights.IsRefusal(t.ErrorCode) {
 			t.AuthorizedOperations = allowed.Operations(name)
 		}

@@ -200,6 +200,9 @@ func (r *Restorer) Plan(ctx context.Context, req Request) (*Plan, error) {
 	if p.OffsetGap.Offsets() > 0 && meta.featureLevel < fsm.ReservedOffsetsLevel {
 		return nil, errLevelTooLow
 	}
+	if err := r.checkProducers(ctx, p); err != nil {
+		return nil, err
+	}
 	if err := r.planRules(ctx, p, state, meta); err != nil {
 		return nil, err
 	}

@@ -133,12 +133,9 @@ func (r *Restorer) pauseAndDelete(ctx context.Context, p *Plan, checked map[uint
 	if err != nil {
 		return fmt.Errorf("pause the topic's producers: %w", err)
 	}
-	batches, err := r.cfg.InUse.LastBatches(ctx, id, revision)
+	batches, err := r.lastBatches(ctx, id, revision)
 	if err != nil {
 		return err
-	}
-	if batches.Count() > fsm.MaxLastBatches {
-		return errTooManyProducers
 	}
 	m, err := r.catchUp(ctx, p, checked)
 	if err != nil {
@@ -158,6 +155,24 @@ func (r *Restorer) pauseAndDelete(ctx context.Context, p *Plan, checked map[uint
 	partitions := last.Topics[id].Partitions
 	r.log.Info("deleting a topic in order to restore it; the backup has all its records", "topic", p.Topics[0].Name, "offsets", m.summary.Kept)
 	return r.cfg.InUse.DeletePaused(ctx, id, fsm.ForRestore{Revision: revision, Partitions: partitions, Sources: p.Merge.Sources, LastBatches: batches})
+}
+
+// lastBatches returns the batches that the topic's producers may retry, unless they are too many for the catalog.
+func (r *Restorer) lastBatches(ctx context.Context, topic, revision uint64) (fsm.LastBatches, error) {
+	batches, err := r.cfg.InUse.LastBatches(ctx, topic, revision)
+	if batches.Count() > fsm.MaxLastBatches {
+		return nil, errTooManyProducers
+	}
+	return batches, err
+}
+
+// checkProducers refuses a plan whose topic in use has too many producers now, so that they are not paused in vain.
+func (r *Restorer) checkProducers(ctx context.Context, p *Plan) error {
+	if p.Merge == nil || p.Merge.InUse == 0 {
+		return nil
+	}
+	_, err := r.lastBatches(ctx, p.Merge.InUse, 0)
+	return err
 }
 
 // catchUp takes a restore point, reads back what the restore needs, and extends the plan to that point. checked has the ids of the

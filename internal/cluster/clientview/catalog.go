@@ -8,6 +8,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/changes"
 	"lockstep/internal/sys/persistent"
+	"lockstep/proxy"
 )
 
 // catalogInputs are the topicInputs that change only with the catalog.
@@ -31,11 +32,15 @@ type catalogReader struct {
 	deletedIDs map[[16]byte]bool
 	growing    []string // sorted; the topics with new partitions that Metadata does not show yet
 	adopting   []string // topics that are adopted and not open yet, or that a restore is about to write again
+	rewritten  map[string]proxy.RewrittenTopic
 }
 
 // read is called under the catalog's read lock.
 func (r *catalogReader) read(c *fsm.Catalog) (catalogInputs, changedTopics) {
 	in := &r.inputs
+	if r.rewritten == nil || in.version != c.Version {
+		r.noteRewritten(c)
+	}
 	in.version = c.Version
 	in.seed = c.TopicSeed
 	r.deletedIDs = c.DeletedIDs()
@@ -77,4 +82,11 @@ func (r *catalogReader) notePending(pending iter.Seq[*fsm.CatalogTopic]) {
 		}
 	}
 	slices.Sort(r.growing)
+}
+
+func (r *catalogReader) noteRewritten(c *fsm.Catalog) {
+	r.rewritten = make(map[string]proxy.RewrittenTopic)
+	for _, t := range c.RewrittenTopics() {
+		r.rewritten[t.Name] = proxy.RewrittenTopic{KafkaID: t.KafkaID, Partitions: t.Partitions}
+	}
 }

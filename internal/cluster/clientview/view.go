@@ -55,6 +55,7 @@ func (pb *Publisher) buildView() *Published {
 	anyID := from.seed.ID(0)
 	v.Adoption.OwnIDPrefix = [8]byte(anyID[:8])
 	v.Adoption.DeletedIDs = pb.catalog.deletedIDs
+	v.Adoption.Rewritten = pb.catalog.rewritten
 	pb.addNodes(v, &from, nodes, places, announced)
 	pb.addGroups(s, &from, places, last, announced)
 	pb.addWitness(s, &from, nodes)
