@@ -73,11 +73,24 @@ type Adoption struct {
 	DeletedIDs  map[[16]byte]bool // of recently deleted topics
 }
 
-// RewrittenTopic is a topic that is written or adopted again under its clients.
+// RewrittenTopic is a topic that is written or adopted again under its clients. They must see it as offline, and never as deleted.
+// Clients such as franz-go would begin their sequences again, and the new partitions would drop their batches as retries.
 type RewrittenTopic struct {
 	KafkaID    [16]byte
 	Partitions int
 }
+
+func (a *Adoption) isRewritten(id [16]byte) bool {
+	for _, t := range a.Rewritten {
+		if t.KafkaID == id {
+			return true
+		}
+	}
+	return false
+}
+
+// IsDeleted reports whether an id is known to be that of a deleted topic.
+func (a *Adoption) IsDeleted(id [16]byte) bool { return a.DeletedIDs[id] && !a.isRewritten(id) }
 
 // Awaits reports whether a topic is not in the View, and may be adopted.
 func (v *View) Awaits(topic string) bool {
@@ -92,6 +105,9 @@ func (v *View) MayLack(topic string) bool { return !v.CatalogReady || v.Awaits(t
 // MayLackID is MayLack for a topic that is named by its id.
 func (v *View) MayLackID(id [16]byte) bool {
 	a := &v.Adoption
+	if a.isRewritten(id) {
+		return true
+	}
 	own := a.OwnIDPrefix != [8]byte{} && a.OwnIDPrefix == [8]byte(id[:8])
 	adopting := a.Unlisted || len(a.Waiting) > 0
 	return !v.CatalogReady || adopting && !own && !a.DeletedIDs[id]

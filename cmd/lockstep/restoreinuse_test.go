@@ -65,7 +65,7 @@ type groupMember struct {
 func (c *inCluster) joinGroup(group, topic string, opts ...kgo.Opt) *groupMember {
 	m := new(groupMember)
 	cl := c.client(c.kafka(1), append(opts, kgo.ConsumerGroup(group), kgo.ConsumeTopics(topic), kgo.HeartbeatInterval(100*time.Millisecond),
-		kgo.AutoCommitInterval(100*time.Millisecond), kgo.FetchMaxWait(100*time.Millisecond), kgo.FetchIsolationLevel(kgo.ReadCommitted()))...)
+		kgo.FetchMaxWait(100*time.Millisecond), kgo.FetchIsolationLevel(kgo.ReadCommitted()))...)
 	m.client = cl
 	ctx, cancel := context.WithCancel(c.ctx)
 	var polling sync.WaitGroup
@@ -127,20 +127,27 @@ func TestRecreatedTopicIsRestoredUnderItsClients(t *testing.T) {
 
 	c.createTopic(1, "orders", 1)
 	early := c.produce(c.client(c.kafka(1)), "orders", "new", 1, 10)[0]
-	members := []*groupMember{c.joinGroup("classic", "orders"), c.joinGroup("modern", "orders", kgo.ServerSideBalancer(), kgo.Balancers(kgo.RangeBalancer()))}
+	commitOften := kgo.AutoCommitInterval(100 * time.Millisecond)
+	members := []*groupMember{c.joinGroup("classic", "orders", commitOften), c.joinGroup("modern", "orders", commitOften, kgo.ServerSideBalancer(), kgo.Balancers(kgo.RangeBalancer()))}
+	members = append(members, c.joinGroup("uncommitted", "ord.*", kgo.ConsumeRegex(), kgo.DisableAutoCommit()))
 	for _, m := range members {
 		c.awaitSeen(m, early)
 	}
-	memberID, generation := members[0].client.GroupMetadata()
+	var heartbeats []*kmsg.HeartbeatRequest
+	for group, m := range map[string]*groupMember{"classic": members[0], "uncommitted": members[2]} {
+		memberID, generation := m.client.GroupMetadata()
+		heartbeats = append(heartbeats, &kmsg.HeartbeatRequest{Group: group, MemberID: memberID, Generation: generation})
+	}
 	stopWriting := c.keepWriting("orders", 1)
 	stopCommitting := c.keepCommitting("orders")
 
 	c.prints(2, restoreCommand, []string{"orders", "--yes"}, 0, `orders +3 `, `1[5-7] offsets come back`, `partition 0: 0 to \d+ become 7 to `,
 		`group "classic" skips nothing`, `restored; `)
-	// A member that stayed would commit its position over the restored offset.
-	heartbeat := &kmsg.HeartbeatRequest{Group: "classic", MemberID: memberID, Generation: generation}
-	if code := c.request(1, heartbeat).(*kmsg.HeartbeatResponse).ErrorCode; code != kerr.UnknownMemberID.Code {
-		t.Errorf("a member from before the restore gets %v", kerr.ErrorForCode(code))
+	// A member that stayed would keep its position, or commit it over the restored offset.
+	for _, heartbeat := range heartbeats {
+		if code := c.request(1, heartbeat).(*kmsg.HeartbeatResponse).ErrorCode; code != kerr.UnknownMemberID.Code {
+			t.Errorf("a member of %s from before the restore gets %v", heartbeat.Group, kerr.ErrorForCode(code))
+		}
 	}
 	plain := c.produce(c.client(c.kafka(1)), "orders", "later", 1, 1)[0]
 	committed := stopCommitting()

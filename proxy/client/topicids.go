@@ -12,7 +12,7 @@ import (
 func (r *Request) NamesOf(ids [][16]byte) (names []string, unknown int16) {
 	names = make([]string, len(ids))
 	v := r.Cluster.View()
-	if missing := findNames(v, ids, names); slices.ContainsFunc(missing, func(id [16]byte) bool { return !v.Adoption.DeletedIDs[id] }) {
+	if missing := findNames(v, ids, names); slices.ContainsFunc(missing, func(id [16]byte) bool { return !v.Adoption.IsDeleted(id) }) {
 		v = r.ViewFor(r.Context, func(*proxy.View) bool { return false })
 		if slices.ContainsFunc(findNames(v, ids, names), v.MayLackID) {
 			return names, kerr.NotLeaderForPartition.Code

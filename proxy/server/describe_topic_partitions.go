@@ -34,7 +34,11 @@ func describeTopicPartitions(r *request, req *kmsg.DescribeTopicPartitionsReques
 		return invalidCursor(req), nil
 	}
 	all := len(req.Topics) == 0
-	if !all && slices.ContainsFunc(names, func(name string) bool { return v.Shown(name) == nil && v.MayLack(name) }) {
+	isUncertain := func(name string) bool {
+		_, isRewritten := v.Adoption.Rewritten[name]
+		return v.Shown(name) == nil && !isRewritten && v.MayLack(name)
+	}
+	if !all && slices.ContainsFunc(names, isUncertain) {
 		return nil, r.CloseAfterReply(errCatalogUnknown)
 	}
 	allowed := r.mayDescribe(names, all)

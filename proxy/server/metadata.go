@@ -21,7 +21,7 @@ import (
 //   - Leader epochs follow the terms of the Raft groups, so they may rise by more than one.
 //   - A topic that awaits adoption is LEADER_NOT_AVAILABLE, which clients retry. So is any unknown topic until this
 //     node has heard from the catalog's leader.
-//   - The list of all topics has no such topic, unless clients know it from before. Its partitions then have no leader.
+//   - A topic that is written again under its clients has partitions without leaders or replicas.
 //   - An auto-created topic is shown with its leaders if it has them within autoCreateWait, unless it was recreated.
 //   - If the authorization probe fails, the connection is closed, so that the client tries another node. A client that
 //     knows no topics yet, and names some, first gets LEADER_NOT_AVAILABLE if the broker is down.
@@ -38,7 +38,7 @@ func metadata(r *request, req *kmsg.MetadataRequest) (kmsg.Response, error) {
 	v := r.viewToList(namesInMetadata(r.Version, req))
 	asked := askedTopics(v, r.Version, req)
 	if asked.all {
-		asked.names = withRewritten(v, r.allTopics(v))
+		asked.names = r.allTopics(v)
 	}
 	allowed := r.mayDescribe(asked.names, asked.all)
 	silent := allowed.Unknown()
@@ -77,9 +77,6 @@ func metadata(r *request, req *kmsg.MetadataRequest) (kmsg.Response, error) {
 		}
 		t := metadataTopic(v, nodes, name, created)
 		r.saveEpochsForLeaders(v.Shown(name), t.Partitions)
-		if asked.all {
-			listRewritten(v, &t)
-		}
 		if req.IncludeTopicAuthorizedOperations && !rights.IsRefusal(t.ErrorCode) {
 			t.AuthorizedOperations = allowed.Operations(name)
 		}
@@ -204,6 +201,11 @@ func metadataTopic(v *proxy.View, nodes map[int32]proxy.Endpoint, name string, c
 	mt.Topic = new(name)
 	mt.AuthorizedOperations = rights.NoOperations
 	t := v.Shown(name)
+	if rewritten, found := v.Adoption.Rewritten[name]; found && t == nil {
+		mt.TopicID = rewritten.KafkaID
+		mt.Partitions = offlinePartitions(rewritten.Partitions)
+		return mt
+	}
 	if _, awaited := created[name]; awaited && t != nil && t.Recreated {
 		// Batches for the deleted topic may wait behind this request. If Java learns the new id before they are refused, its next
 		// batch overtakes them, and it retries them until they expire.
@@ -236,11 +238,19 @@ func metadataTopic(v *proxy.View, nodes map[int32]proxy.Endpoint, name string, c
 	return mt
 }
 
+func offlinePartitions(count int) []kmsg.MetadataResponseTopicPartition {
+	all := make([]kmsg.MetadataResponseTopicPartition, count)
+	for n := range all {
+		all[n] = kmsg.MetadataResponseTopicPartition{Partition: int32(n), Leader: -1, LeaderEpoch: -1, ErrorCode: kerr.LeaderNotAvailable.Code}
+	}
+	return all
+}
+
 // saveEpochsForLeaders shows librdkafka one epoch less for a partition without a leader. It may get its leader in the same
 // term, for example when the leader's broker has restarted. librdkafka 2.4.0 to 2.6.1 would never accept that leader if it had
 // already seen the epoch. Every release ignores an epoch below the one that it has.
 func (r *request) saveEpochsForLeaders(t *proxy.Topic, shown []kmsg.MetadataResponseTopicPartition) {
-	if !r.isFrom(client.Librdkafka) {
+	if t == nil || !r.isFrom(client.Librdkafka) {
 		return
 	}
 	for i := range shown {

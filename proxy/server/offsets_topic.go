@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -27,8 +28,9 @@ func (r *request) allTopics(v *proxy.View) []string {
 	if r.Cluster.HasGroups() {
 		names = append(names, proxy.OffsetsTopic)
 	}
+	names = slices.AppendSeq(names, maps.Keys(v.Adoption.Rewritten))
 	slices.Sort(names)
-	return names
+	return slices.Compact(names)
 }
 
 // offsetsLog returns the log if the client has the permission and this node serves the log, else the error.

@@ -163,3 +163,35 @@ func TestDeleteTopicsByID(t *testing.T) {
 		}
 	}
 }
+
+func TestRewrittenTopicIsOfflineAndNotDeleted(t *testing.T) {
+	f := newFixture(t, nil)
+	id := [16]byte{7, 7}
+	f.cluster.update(func(v *proxy.View) {
+		v.Adoption = proxy.Adoption{Waiting: []string{"orders"}, DeletedIDs: map[[16]byte]bool{id: true},
+			Rewritten: map[string]proxy.RewrittenTopic{"orders": {KafkaID: id, Partitions: 2}}}
+	})
+	c := f.dial()
+
+	for _, req := range []*kmsg.MetadataRequest{kmsg.NewPtrMetadataRequest(), metadataOf(true, "orders")} {
+		got := do[*kmsg.MetadataResponse](c, 12, req).Topics
+		if len(got) != 1 || got[0].ErrorCode != 0 || got[0].TopicID != id || len(got[0].Partitions) != 2 || got[0].Partitions[1].Leader != -1 {
+			t.Errorf("Metadata for %+v has %+v", req.Topics, got)
+		}
+	}
+	for _, topics := range [][]kmsg.DescribeTopicPartitionsRequestTopic{nil, {{Topic: "orders"}}} {
+		got := do[*kmsg.DescribeTopicPartitionsResponse](c, 0, &kmsg.DescribeTopicPartitionsRequest{Topics: topics, ResponsePartitionLimit: 9}).Topics
+		if len(got) != 1 || got[0].ErrorCode != 0 || len(got[0].Partitions) != 2 {
+			t.Errorf("DescribeTopicPartitions for %+v has %+v", topics, got)
+		}
+	}
+
+	byID := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{TopicID: id}}}
+	if code := do[*kmsg.MetadataResponse](c, 12, byID).Topics[0].ErrorCode; code != kerr.LeaderNotAvailable.Code {
+		t.Errorf("Metadata by id gets %v", kerr.ErrorForCode(code))
+	}
+	produce := &kmsg.ProduceRequest{Acks: -1, Topics: []kmsg.ProduceRequestTopic{{TopicID: id, Partitions: []kmsg.ProduceRequestTopicPartition{{}}}}}
+	if code := do[*kmsg.ProduceResponse](c, 13, produce).Topics[0].Partitions[0].ErrorCode; code != kerr.NotLeaderForPartition.Code {
+		t.Errorf("Produce by id gets %v", kerr.ErrorForCode(code))
+	}
+}
