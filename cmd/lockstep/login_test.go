@@ -13,8 +13,18 @@ import (
 
 // A node that asks for a login is not reported as silent, and no command waits for it.
 func TestCommandsSayHowToLogIn(t *testing.T) {
+	t.Run("the command has no token", func(t *testing.T) {
+		checkRefusals(t, admin.Config{Token: "0123456789abcdef"}, "with sudo")
+	})
+	t.Run("the node has no token, and needs one", func(t *testing.T) {
+		checkRefusals(t, admin.Config{Protected: func() bool { return true }}, "admin.token_file")
+	})
+}
+
+func checkRefusals(t *testing.T, cfg admin.Config, advice string) {
 	addr := testaddr.Local().Free(t)
-	s := admin.New(admin.Config{Listen: addr, Token: "0123456789abcdef"}, nil, nil, nil)
+	cfg.Listen = addr
+	s := admin.New(cfg, nil, nil, nil)
 	if err := s.Open(); err != nil {
 		t.Fatal(err)
 	}
@@ -26,7 +36,7 @@ func TestCommandsSayHowToLogIn(t *testing.T) {
 	} {
 		_, code, err := runCommand(rootCommand(), slices.Concat(command, []string{"--admin", addr})...)
 		said := fmt.Sprint(err)
-		if code != exitFailed || !strings.Contains(said, "with sudo") {
+		if code != exitFailed || !strings.Contains(said, advice) {
 			t.Errorf("%q: exit %d, %s", command, code, said)
 		}
 		if strings.Contains(said, "no node responds") {

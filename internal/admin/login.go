@@ -27,10 +27,11 @@ func (c *Client) FindToken(ownFile string) {
 	}
 }
 
-// NeedsLogin reports whether a node refused a request because of a missing or wrong token or certificate.
+// NeedsLogin reports whether a node refused a request because of a missing or wrong token or certificate. That includes a
+// node that has neither, and therefore refuses everyone.
 func NeedsLogin(err error) bool {
 	resp, ok := errors.AsType[*ResponseError](err)
-	return ok && resp.Status == http.StatusUnauthorized
+	return ok && (resp.Status == http.StatusUnauthorized || resp.Status == http.StatusForbidden)
 }
 
 // explainRefusal adds what the node cannot know to its refusal: why this client has sent no token.

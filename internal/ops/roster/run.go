@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/http"
 	"slices"
 	"time"
 
@@ -66,7 +65,7 @@ type goalError struct{ error }
 // isPermanent reports whether an error is permanent, so that retrying is pointless.
 func isPermanent(err error) bool {
 	if resp, ok := errors.AsType[*admin.ResponseError](err); ok {
-		return resp.Status == http.StatusUnauthorized || resp.Status == http.StatusForbidden || resp.Kind == finding.TwoClusters
+		return admin.NeedsLogin(err) || resp.Kind == finding.TwoClusters
 	}
 	_, ofGoal := errors.AsType[goalError](err)
 	return ofGoal || slices.ContainsFunc([]error{admin.ErrWantsTLS, admin.ErrSpeaksPlain, admin.ErrUntrustedNode, admin.ErrExpired, admin.ErrRefusedCertificate},
