@@ -333,11 +333,13 @@ func TestRetryAfterARestoreIsStoredOnce(t *testing.T) {
 	c.deleteTopic(1, "orders")
 	c.createTopic(1, "orders", 1)
 
-	producer := c.request(1, kmsg.NewPtrInitProducerIDRequest()).(*kmsg.InitProducerIDResponse).ProducerID
+	initialized := c.request(1, kmsg.NewPtrInitProducerIDRequest()).(*kmsg.InitProducerIDResponse)
+	c.must(kerr.ErrorForCode(initialized.ErrorCode))
+	producer := initialized.ProducerID
 	send := func(sequence int32, offset int64) {
 		t.Helper()
 		if got := c.sendBatch(producer, sequence); got.ErrorCode != 0 || got.BaseOffset != offset {
-			t.Fatalf("batch %d is at offset %d, want %d: %v", sequence, got.BaseOffset, offset, kerr.ErrorForCode(got.ErrorCode))
+			t.Errorf("batch %d of producer %d is at offset %d, want %d: %v", sequence, producer, got.BaseOffset, offset, kerr.ErrorForCode(got.ErrorCode))
 		}
 	}
 	send(0, 0)
