@@ -70,7 +70,7 @@ func (r *run) findNodes(ctx context.Context) (missing []string, err error) {
 		}
 		if b := t.broker; b.State != "up" {
 			r.report.Unchecked = append(r.report.Unchecked, n.ID)
-			missing = append(missing, fmt.Sprintf("the broker of node %d is %s: %s", n.ID, b.State, b.Error))
+			missing = append(missing, fmt.Sprintf("the broker of node %d is %s: %s", n.ID, b.State, cmp.Or(b.Error, "lockstep status may say why")))
 			continue
 		}
 		r.nodes = append(r.nodes, t)
