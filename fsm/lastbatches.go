@@ -58,17 +58,12 @@ func (g *Group) LastBatches(topic uint64) LastBatches {
 
 // Continued says where a restored topic has the records of the topic that the restore has deleted.
 type Continued struct {
-	Topic      uint64         `json:"topic"`
-	Partitions []ContinuedLog `json:"partitions"`
+	Topic  uint64  `json:"topic"`
+	Shifts []int64 `json:"shifts"` // by how much the offsets of each partition have risen
 }
 
-// ContinuedLog says that the records from Start on were written again, at offsets that are higher by Shift.
-type ContinuedLog struct {
-	Start int64 `json:"start,omitempty"`
-	Shift int64 `json:"shift,omitempty"`
-}
-
-// continuedBatches returns the last batches of a deleted topic, with their offsets in the restored one. continued may be nil.
+// continuedBatches returns the last batches of a deleted topic, with their offsets in the restored one. That includes the batches
+// below the log start offset, because a consumer may have read them. continued may be nil.
 func (c *Catalog) continuedBatches(continued *Continued) LastBatches {
 	if continued == nil {
 		return nil
@@ -79,12 +74,10 @@ func (c *Catalog) continuedBatches(continued *Continued) LastBatches {
 	}
 
 	moved := make(LastBatches)
-	for n, log := range continued.Partitions {
+	for n, shift := range continued.Shifts {
 		for _, b := range c.names.finalEnds[i].LastBatches[int32(n)] {
-			if b.Offset+int64(b.Count) > log.Start {
-				b.Offset += log.Shift
-				moved[int32(n)] = append(moved[int32(n)], b)
-			}
+			b.Offset += shift
+			moved[int32(n)] = append(moved[int32(n)], b)
 		}
 	}
 	if len(moved) == 0 {

@@ -93,7 +93,7 @@ func (m *machine) openRestored(deleted uint64) TP {
 	id := m.want("reserve", Control(KindReserveTopic, ReserveTopic{Name: "t"}), Done, 0).Topic
 	m.want("adopt", Control(KindAdoptTopic, AdoptTopic{Topic: id, Name: "t", Groups: 1, RestoredFrom: "point",
 		Adopted:   &Adopted{Sources: []string{"copy"}, Partitions: []AdoptedPartition{{End: 19}, {}}},
-		Continues: &Continued{Topic: deleted, Partitions: []ContinuedLog{{Start: 2, Shift: 10}, {}}}}), Done, 0)
+		Continues: &Continued{Topic: deleted, Shifts: []int64{10, 0}}}), Done, 0)
 	topic := m.Catalog.Topics[id]
 	m.want("open", Control(topic.OpenKind(), topic.Open(m.Index, []int32{0, 1})), Done, 0)
 	m.want("opened", Control(KindTopicOpened, TopicOpened{Topic: id, Partitions: 2}), Done, 0)
@@ -121,6 +121,7 @@ func TestRestoredPartitionRecognizesRetries(t *testing.T) {
 		verdict Verdict
 		offset  int64
 	}{
+		{batchSpec{pid: removed, count: 2}, Duplicate, 10}, // its records were deleted before the restore
 		{batchSpec{pid: producer}, Duplicate, 12},
 		{batchSpec{pid: producer, seq: 1, count: 3}, Duplicate, 16},
 		{batchSpec{pid: producer, seq: 4}, Appended, 19},

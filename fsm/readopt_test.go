@@ -45,9 +45,13 @@ func TestReadoptedTopicKeepsWhatClientsKnow(t *testing.T) {
 	if offsets := c.Consumers.Groups["g"].Offsets; len(offsets) != 1 || offsets[TP{Topic: now.ID, Partition: 1}].Offset != 4 {
 		t.Errorf("the committed offsets are %v", offsets)
 	}
+	offline := RewrittenTopic{Name: "orders", KafkaID: old.KafkaID(c.TopicSeed), Partitions: 2}
+	if got := c.RewrittenTopics(); !slices.Equal(got, []RewrittenTopic{offline}) {
+		t.Errorf("until the topic is open, clients are shown %+v", got)
+	}
 
 	m.want("opened", Control(KindTopicOpened, TopicOpened{Topic: now.ID, Partitions: 2}), Done, 0)
-	if c.ReplacesTopic() {
+	if c.ReplacesTopic() || c.RewrittenTopics() != nil {
 		t.Error("the catalog remembers the old topic after the new one is open")
 	}
 }

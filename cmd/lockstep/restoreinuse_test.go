@@ -14,13 +14,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"github.com/twmb/franz-go/pkg/kversion"
 
 	"lockstep/configs"
 	"lockstep/internal/admin"
 	"lockstep/internal/backup/restore"
 	"lockstep/internal/sys/watch"
-	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
 )
 
@@ -129,25 +127,27 @@ func TestRecreatedTopicIsRestoredUnderItsClients(t *testing.T) {
 	early := c.produce(c.client(c.kafka(1)), "orders", "new", 1, 10)[0]
 	commitOften := kgo.AutoCommitInterval(100 * time.Millisecond)
 	members := []*groupMember{c.joinGroup("classic", "orders", commitOften), c.joinGroup("modern", "orders", commitOften, kgo.ServerSideBalancer(), kgo.Balancers(kgo.RangeBalancer()))}
-	members = append(members, c.joinGroup("uncommitted", "ord.*", kgo.ConsumeRegex(), kgo.DisableAutoCommit()))
-	for _, m := range members {
+	// If this one joined again, it would skip all but the last ten records.
+	uncommitted := c.joinGroup("uncommitted", "ord.*", kgo.ConsumeRegex(), kgo.DisableAutoCommit(), kgo.ConsumeStartOffset(kgo.NewOffset().AtEnd().Relative(-10)))
+	for _, m := range append(members, uncommitted) {
 		c.awaitSeen(m, early)
 	}
-	var heartbeats []*kmsg.HeartbeatRequest
-	for group, m := range map[string]*groupMember{"classic": members[0], "uncommitted": members[2]} {
+	heartbeatOf := func(group string, m *groupMember) *kmsg.HeartbeatRequest {
 		memberID, generation := m.client.GroupMetadata()
-		heartbeats = append(heartbeats, &kmsg.HeartbeatRequest{Group: group, MemberID: memberID, Generation: generation})
+		return &kmsg.HeartbeatRequest{Group: group, MemberID: memberID, Generation: generation}
 	}
+	ofClassic, ofUncommitted := heartbeatOf("classic", members[0]), heartbeatOf("uncommitted", uncommitted)
 	stopWriting := c.keepWriting("orders", 1)
 	stopCommitting := c.keepCommitting("orders")
 
 	c.prints(2, restoreCommand, []string{"orders", "--yes"}, 0, `orders +3 `, `1[5-7] offsets come back`, `partition 0: 0 to \d+ become 7 to `,
 		`group "classic" skips nothing`, `restored; `)
-	// A member that stayed would keep its position, or commit it over the restored offset.
-	for _, heartbeat := range heartbeats {
-		if code := c.request(1, heartbeat).(*kmsg.HeartbeatResponse).ErrorCode; code != kerr.UnknownMemberID.Code {
-			t.Errorf("a member of %s from before the restore gets %v", heartbeat.Group, kerr.ErrorForCode(code))
-		}
+	// A member that stayed would commit its position over the restored offset.
+	if code := c.request(1, ofClassic).(*kmsg.HeartbeatResponse).ErrorCode; code != kerr.UnknownMemberID.Code {
+		t.Errorf("a member from before the restore gets %v", kerr.ErrorForCode(code))
+	}
+	if code := c.request(1, ofUncommitted).(*kmsg.HeartbeatResponse).ErrorCode; code == kerr.UnknownMemberID.Code {
+		t.Error("the member of a group without offsets was removed")
 	}
 	plain := c.produce(c.client(c.kafka(1)), "orders", "later", 1, 1)[0]
 	committed := stopCommitting()
@@ -172,6 +172,7 @@ func TestRecreatedTopicIsRestoredUnderItsClients(t *testing.T) {
 	for _, m := range members {
 		c.awaitSeen(m, slices.Concat(all[1:], old[1], old[2]))
 	}
+	c.awaitSeen(uncommitted, slices.Concat(plain, committed, last))
 
 	c.prints(1, restoreCommand, []string{"orders", "--yes"}, 0, `topic orders was restored from the point of \S+, and has lost nothing since`)
 	c.awaitOutput(1, statusCommand, []string{"--wait", "1m"}, 0)
@@ -304,56 +305,4 @@ func TestBrokenBackupStopsNoClient(t *testing.T) {
 	if files, err := os.ReadDir(store); err != nil || len(files) > 0 {
 		t.Errorf("the store has %v: %v", files, err)
 	}
-}
-
-// sendBatch sends a batch of an idempotent producer to partition 0 of orders, through the partition's leader.
-func (c *inCluster) sendBatch(producer int64, sequence int32) kmsg.ProduceResponseTopicPartition {
-	c.t.Helper()
-	var topic *proxy.Topic
-	c.shown(1, "that orders has a leader", func(v *proxy.View) bool {
-		topic = v.Topics.Named("orders")
-		return topic != nil && topic.Partitions[0].Leader > 0
-	})
-	batch := clustertest.Batch(producer, sequence, fmt.Sprint("batch-", sequence))
-	req := &kmsg.ProduceRequest{Acks: -1, TimeoutMillis: 30_000,
-		Topics: []kmsg.ProduceRequestTopic{{Topic: "orders", Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}}}}}
-	versions := kversion.V3_0_0() // these name the topic
-	resp, err := req.RequestWith(c.ctx, c.client(c.kafka(topic.Partitions[0].Leader), kgo.MaxVersions(versions)).SeedBrokers()[0])
-	c.must(err)
-	return resp.Topics[0].Partitions[0]
-}
-
-// The producer has lost its responses, and is not heard again until the restore is over.
-func TestRetryAfterARestoreIsStoredOnce(t *testing.T) {
-	c := startConfigured(t, 0, withBackup(t, t.TempDir()))
-	c.awaitOutput(1, statusCommand, nil, 0, `backup: complete`)
-	c.createTopic(1, "orders", 1)
-	want := c.produce(c.client(c.kafka(1)), "orders", "old", 1, 3)[0]
-	c.prints(1, backupCommand, []string{"now"}, 0)
-	c.deleteTopic(1, "orders")
-	c.createTopic(1, "orders", 1)
-
-	initialized := c.request(1, kmsg.NewPtrInitProducerIDRequest()).(*kmsg.InitProducerIDResponse)
-	c.must(kerr.ErrorForCode(initialized.ErrorCode))
-	producer := initialized.ProducerID
-	send := func(sequence int32, offset int64) {
-		t.Helper()
-		if got := c.sendBatch(producer, sequence); got.ErrorCode != 0 || got.BaseOffset != offset {
-			t.Errorf("batch %d of producer %d is at offset %d, want %d: %v", sequence, producer, got.BaseOffset, offset, kerr.ErrorForCode(got.ErrorCode))
-		}
-	}
-	send(0, 0)
-	send(1, 1)
-	want = append(want, "batch-0", "batch-1")
-	want = append(want, c.produce(c.client(c.kafka(1)), "orders", "other", 1, 2)[0]...)
-
-	c.prints(2, restoreCommand, []string{"orders", "--yes"}, 0, `0 to 3 become 3 to 6`)
-	send(0, 3)
-	send(1, 4)
-	send(2, 7)
-	want = append(want, "batch-2")
-	if got := c.read(c.kafka(1), "orders", 0, len(want)); !slices.Equal(got, want) {
-		t.Errorf("the topic has %q", got)
-	}
-	c.identical()
 }

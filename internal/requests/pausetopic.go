@@ -110,47 +110,33 @@ func (rq *Requests) DeletePaused(ctx context.Context, topic uint64, condition fs
 	return err
 }
 
-// topicReaders names a topic, and the groups that have offsets for it. Their names are bytes, because they need not be valid UTF-8.
-type topicReaders struct {
-	Topic  string   `json:"topic"`
-	Groups [][]byte `json:"groups"`
-}
-
-var removeMembersCall = peercall.NewMethod[topicReaders, peercall.None](transport.MethodRemoveMembers, "a request to remove members of groups")
+// The names of groups are bytes, because they need not be valid UTF-8.
+var removeMembersCall = peercall.NewMethod[[][]byte, peercall.None](transport.MethodRemoveMembers, "a request to remove members of groups")
 
 var errNoCoordinator = errors.New("the consumer groups have no coordinator at the moment")
 
-// RemoveMembers removes all members of some consumer groups, and of those that subscribe to the topic. They join again, and continue
-// at the committed offsets.
-func (rq *Requests) RemoveMembers(ctx context.Context, topic string, groups [][]byte) (err error) {
-	readers := topicReaders{Topic: topic, Groups: groups}
+// RemoveMembers removes all members of some consumer groups. They join again, and continue at the committed offsets.
+func (rq *Requests) RemoveMembers(ctx context.Context, groups [][]byte) (err error) {
 	switch leader := rq.node.Catalog().Leader.Get(); leader {
 	case 0:
 		err = errNoCoordinator
 	case rq.cfg.Self:
-		_, err = rq.removeMembersHere(ctx, readers)
+		_, err = rq.removeMembersHere(ctx, groups)
 	default:
-		_, err = removeMembersCall.Ask(ctx, rq.node, leader, readers)
+		_, err = removeMembersCall.Ask(ctx, rq.node, leader, groups)
 	}
 	return err
 }
 
-func (rq *Requests) removeMembersHere(ctx context.Context, readers topicReaders) (none peercall.None, _ error) {
+func (rq *Requests) removeMembersHere(ctx context.Context, groups [][]byte) (none peercall.None, _ error) {
 	c := rq.GroupCoordinator()
 	if c == nil {
 		return none, errNoCoordinator
 	}
 
-	groups := c.Subscribers(readers.Topic)
-	for _, group := range readers.Groups {
-		groups = append(groups, string(group))
-	}
-	slices.Sort(groups)
-	groups = slices.Compact(groups)
-
 	removed := make(chan bool, len(groups))
 	for _, group := range groups {
-		c.RemoveAllMembers(group, func(committed bool) { removed <- committed })
+		c.RemoveAllMembers(string(group), func(committed bool) { removed <- committed })
 	}
 	for range groups {
 		select {

@@ -189,6 +189,7 @@ func (p *Plan) adoptMerged(m *merged) {
 	t.Partitions = int32(len(m.logs))
 	t.Skipped = m.skipped
 	t.Offsets = m.summary.Returning + m.summary.Kept
+	p.Merge.Shifts = m.continues.Shifts
 	p.Merge.MergeSummary = m.summary
 }
 

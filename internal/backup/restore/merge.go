@@ -21,6 +21,9 @@ type Merge struct {
 	KafkaID [16]byte `json:"kafka_id,omitzero"` // the id that the topic's running clients know
 	// FirstFree is, by partition, the offset from which the records of later topics may follow.
 	FirstFree []int64 `json:"first_free,omitempty"`
+	// Shifts are, by partition, how far the offsets of the last source rise. They do not shrink when its log start offset advances,
+	// because the operator may translate stored offsets by the plan.
+	Shifts []int64 `json:"shifts,omitempty"`
 
 	MergeSummary
 }
@@ -79,7 +82,7 @@ func (m *Merge) load(ctx context.Context, a *archive.Archive, chain []archive.Po
 		}
 		spans = append(spans, span)
 	}
-	return mergeSpans(atPoint, spans, m.FirstFree), nil
+	return mergeSpans(atPoint, spans, m), nil
 }
 
 // merged is one topic that is made of several spans. It has the id of the first.
@@ -99,10 +102,10 @@ type placedLog struct {
 	shift      int64
 }
 
-func mergeSpans(atPoint *format.State, spans []*archive.Span, firstFree []int64) *merged {
+func mergeSpans(atPoint *format.State, spans []*archive.Span, plan *Merge) *merged {
 	m := &merged{topic: spans[0].Topic, spans: spans}
 	topic := atPoint.Topics[m.topic]
-	topic.Partitions = max(topic.Partitions, int32(len(firstFree)))
+	topic.Partitions = max(topic.Partitions, int32(len(plan.FirstFree)))
 	for _, span := range spans {
 		topic.Partitions = max(topic.Partitions, span.Last.Topics[span.Topic].Partitions)
 	}
@@ -112,11 +115,7 @@ func mergeSpans(atPoint *format.State, spans []*archive.Span, firstFree []int64)
 	m.state.Topics = map[uint64]format.Topic{m.topic: topic}
 	m.state.Partitions = make(map[format.TP]format.Partition)
 	for n := range topic.Partitions {
-		free := int64(0)
-		if int(n) < len(firstFree) {
-			free = firstFree[n]
-		}
-		m.placePartition(n, free)
+		m.placePartition(n, ofPartition(plan.FirstFree, n), ofPartition(plan.Shifts, n))
 	}
 
 	for _, span := range spans {
@@ -129,22 +128,34 @@ func mergeSpans(atPoint *format.State, spans []*archive.Span, firstFree []int64)
 	return m
 }
 
+// ofPartition returns 0 for a partition that was added since the values were planned.
+func ofPartition(values []int64, n int32) int64 {
+	if int(n) >= len(values) {
+		return 0
+	}
+	return values[n]
+}
+
 // placePartition puts the spans' logs of a partition one after the other. No record moves down, so a consumer that keeps its
 // position in the topic in use skips none of that topic's records.
-func (m *merged) placePartition(n int32, free int64) {
+func (m *merged) placePartition(n int32, free, plannedShift int64) {
 	whole := format.Partition{Start: m.spans[0].Starts[n], FullyStored: true}
 	var logs []placedLog
 	for i, span := range m.spans {
 		at := format.TP{Topic: span.Topic, Partition: n}
 		last := span.Last.Partitions[at]
 		log := placedLog{span: i, start: span.Starts[n], end: last.End}
+		isLast := i == len(m.spans)-1
+		if isLast {
+			log.shift = plannedShift
+		}
 		if i > 0 && log.start < log.end {
-			log.shift = max(0, free-log.start)
+			log.shift = max(log.shift, free-log.start)
 			m.summary.Moves = append(m.summary.Moves, Move{Partition: n, First: log.start, Last: log.end - 1, To: log.start + log.shift})
 		}
 		m.count(i, log, last)
-		if i == len(m.spans)-1 {
-			m.continues.Partitions = append(m.continues.Partitions, fsm.ContinuedLog{Start: log.start, Shift: log.shift})
+		if isLast {
+			m.continues.Shifts = append(m.continues.Shifts, log.shift)
 		}
 
 		for _, src := range span.Sources {
@@ -154,8 +165,8 @@ func (m *merged) placePartition(n int32, free int64) {
 		}
 		log.start += log.shift
 		log.end += log.shift
+		whole.End = max(whole.End, log.end) // also for an emptied log, whose producers may retry batches below its end
 		if i == 0 || log.start < log.end {
-			whole.End = log.end
 			logs = append(logs, log)
 		}
 		free = max(free, last.FirstNewOffset()+log.shift)

@@ -36,7 +36,7 @@ func offsetsIn(m *merged, partition int32) map[string]int64 {
 func TestRecreatedTopicFollowsTheDeletedOne(t *testing.T) {
 	old := spanWith(1, map[format.Bytes]int64{"behind": 60, "done": 100, "stopped": 100}, [2]int64{10, 100}, [2]int64{0, 7})
 	recreated := spanWith(2, map[format.Bytes]int64{"behind": 20, "done": 100, "new": 5}, [2]int64{0, 30})
-	m := mergeSpans(old.Last, []*archive.Span{old, recreated}, []int64{110, 9})
+	m := mergeSpans(old.Last, []*archive.Span{old, recreated}, &Merge{FirstFree: []int64{110, 9}})
 
 	want := MergeSummary{Returning: 97, Kept: 30, Moves: []Move{{Partition: 0, First: 0, Last: 29, To: 110}},
 		Repeats: []Repeat{{"done", 30}, {"behind", 20}, {"new", 5}, {"stopped", 0}}}
@@ -57,9 +57,29 @@ func TestRecreatedTopicFollowsTheDeletedOne(t *testing.T) {
 func TestNoRecordMovesDown(t *testing.T) {
 	old := spanWith(1, nil, [2]int64{0, 10})
 	recreated := spanWith(2, nil, [2]int64{500, 600}, [2]int64{40, 40})
-	m := mergeSpans(old.Last, []*archive.Span{old, recreated}, []int64{10})
-	if want := []Move{{First: 500, Last: 599, To: 500}}; !reflect.DeepEqual(m.summary.Moves, want) || !reflect.DeepEqual(m.skipped, []int64{0, 40}) {
+	m := mergeSpans(old.Last, []*archive.Span{old, recreated}, &Merge{FirstFree: []int64{10}})
+	if want := []Move{{First: 500, Last: 599, To: 500}}; !reflect.DeepEqual(m.summary.Moves, want) || !reflect.DeepEqual(m.skipped, []int64{0, 0}) {
 		t.Errorf("the moves are %+v, and the gaps %v", m.summary.Moves, m.skipped)
+	}
+	if end := m.state.Partitions[format.TP{Topic: 1, Partition: 1}].End; end != 40 {
+		t.Errorf("the emptied partition ends at %d", end)
+	}
+}
+
+func TestRecordsMoveAsPlannedAfterTheLogStartHasAdvanced(t *testing.T) {
+	p := &Plan{Topics: make([]Topic, 1), Merge: &Merge{FirstFree: []int64{10, 10}}}
+	merge := func(logs ...[2]int64) *merged {
+		old := spanWith(1, nil, [2]int64{0, 10}, [2]int64{0, 10})
+		return mergeSpans(old.Last, []*archive.Span{old, spanWith(2, nil, logs...)}, p.Merge)
+	}
+	p.adoptMerged(merge([2]int64{0, 8}, [2]int64{0, 5}))
+	m := merge([2]int64{6, 9}, [2]int64{5, 5})
+
+	if want := []Move{{First: 6, Last: 8, To: 16}}; !reflect.DeepEqual(m.summary.Moves, want) {
+		t.Errorf("the moves are %+v", m.summary.Moves)
+	}
+	if end := m.state.Partitions[format.TP{Topic: 1, Partition: 1}].End; end != 15 {
+		t.Errorf("the emptied partition ends at %d", end)
 	}
 }
 
@@ -67,7 +87,7 @@ func TestOnlyOvertakenGroupsGoBack(t *testing.T) {
 	span := spanWith(1, map[format.Bytes]int64{"overtaken": 95, "current": 90}, [2]int64{80, 100})
 	span.Starts[0] = 10
 	span.Overtaken = map[archive.Position]int64{{Group: "overtaken"}: 30}
-	m := mergeSpans(span.Last, []*archive.Span{span}, nil)
+	m := mergeSpans(span.Last, []*archive.Span{span}, new(Merge))
 
 	want := MergeSummary{Returning: 70, Kept: 20, Repeats: []Repeat{{"overtaken", 65}, {"current", 0}}}
 	if got := offsetsIn(m, 0); !reflect.DeepEqual(got, map[string]int64{"overtaken": 30, "current": 90}) || !reflect.DeepEqual(m.summary, want) {

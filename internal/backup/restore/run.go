@@ -145,7 +145,7 @@ func (a *attempt) pass(ctx context.Context, topics []Topic) error {
 	}
 	a.setStep(a.plan, "adopting")
 	if a.plan.Merge != nil {
-		if err := a.removeMembers(ctx, a.plan.Topics[0].Name, a.state); err != nil {
+		if err := a.removeMembers(ctx, a.state); err != nil {
 			return err
 		}
 	}

@@ -36,7 +36,7 @@ type InUse interface {
 	LastBatches(ctx context.Context, topic, revision uint64) (fsm.LastBatches, error)
 	ResumeTopic(ctx context.Context, topic uint64) error
 	DeletePaused(ctx context.Context, topic uint64, condition fsm.ForRestore) error
-	RemoveMembers(ctx context.Context, topic string, groups [][]byte) error
+	RemoveMembers(ctx context.Context, groups [][]byte) error
 }
 
 var (
@@ -226,8 +226,9 @@ func readBack(ctx context.Context, a *archive.Archive, sources []archive.Source,
 }
 
 // removeMembers makes the topic's groups forget their positions, which they would commit over the restored offsets. Until the topic
-// is adopted, members that join again get no offsets for it.
-func (r *Restorer) removeMembers(ctx context.Context, topic string, s *format.State) error {
+// is adopted, members that join again get no offsets for it. A group without offsets keeps its members, because they might
+// otherwise begin again at the log end.
+func (r *Restorer) removeMembers(ctx context.Context, s *format.State) error {
 	names := make(map[format.Bytes]bool)
 	for at := range s.Offsets {
 		names[at.Group] = true
@@ -239,7 +240,7 @@ func (r *Restorer) removeMembers(ctx context.Context, topic string, s *format.St
 
 	ctx, cancel := context.WithTimeout(ctx, maxPause)
 	defer cancel()
-	if err := r.cfg.InUse.RemoveMembers(ctx, topic, groups); err != nil {
+	if err := r.cfg.InUse.RemoveMembers(ctx, groups); err != nil {
 		return fmt.Errorf("let the topic's consumer groups join again: %w", err)
 	}
 	return nil

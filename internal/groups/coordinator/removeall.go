@@ -3,22 +3,7 @@ package coordinator
 import (
 	"maps"
 	"slices"
-
-	"lockstep/fsm"
 )
-
-// Subscribers returns the groups that have a member who subscribes to a topic.
-func (c *Coordinator) Subscribers(topic string) (groups []string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	asked := map[string][]fsm.TP{topic: nil}
-	for name, g := range c.groups {
-		if g.subscribedTopics(asked)[topic] {
-			groups = append(groups, name)
-		}
-	}
-	return groups
-}
 
 // RemoveAllMembers removes the members of a group, as if their sessions had expired. They lose their positions, and cannot commit
 // them. done is called once, with true if the removal is committed.
