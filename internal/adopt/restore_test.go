@@ -42,7 +42,7 @@ func TestNameWaitsAsLongAsItsRestoreRuns(t *testing.T) {
 		}
 		waits := func(g *fsm.Group) bool { return slices.Contains(g.Catalog.Adoption.Waiting, "orders") }
 		r.Holds(m, 0, "the deletion", func(g *fsm.Group) bool { return g.Catalog.UnfinishedRestores() != nil })
-		time.Sleep(5 * time.Second)
+		synctest.Sleep(5 * time.Second)
 		m.Node.Catalog().Read(func(g *fsm.Group) {
 			if !waits(g) {
 				t.Error("the name is free although its restore runs")
