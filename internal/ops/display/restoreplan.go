@@ -153,6 +153,6 @@ func printMerge(w io.Writer, p *restore.Plan) {
 		fmt.Fprintln(w, "the topic's clients wait while it is deleted and written again; its records are then only in the backup, until the brokers have them")
 	}
 	if len(m.Sources) > 1 {
-		fmt.Fprintln(w, "stop consumers that assign partitions themselves or commit no offsets: they would continue at offsets that have moved")
+		fmt.Fprintln(w, "stop consumers that assign partitions themselves, keep their own offsets or commit none: they would continue at offsets that have moved")
 	}
 }
