@@ -221,7 +221,7 @@ func TestDeletedRecordsComeBack(t *testing.T) {
 	c.commit("current", "orders", 7)
 
 	c.prints(2, restoreCommand, []string{"logs-web"}, 1, `backup.exclude leaves it out`)
-	c.prints(2, restoreCommand, []string{"orders", "payments", "--yes"}, 0, `3 offsets come back, and the 5 `, `every record keeps its offset`,
+	c.prints(2, restoreCommand, []string{"orders", "payments", "--yes"}, 0, `3 offsets come back, and the 5 `, `every record keeps its offset`, `offset\n(.*\n){1,4}stop consumers that assign`,
 		`group "overtaken" skips nothing; it reads 5 offsets again`, `partition 0: 0 to 3 become 4 to 7`)
 	for _, topic := range []string{"orders", "payments"} {
 		if got := c.read(c.kafka(1), topic, 0, 8); !slices.Equal(got, want[topic]) {
@@ -236,6 +236,37 @@ func TestDeletedRecordsComeBack(t *testing.T) {
 	out, code, err := runCommand(backupCommand(), "export", "payments", "--from", store, "--key-file", c.nodes[1].cfg.Backup.KeyFile, "-f", `%s\n`)
 	if code != 0 || !slices.Equal(strings.Fields(out), want["payments"]) {
 		t.Errorf("the export has %q: %v", out, err)
+	}
+}
+
+// The group would begin with the old records, lose its position to retention, and be reset past the newer record.
+func TestRestoreIsRefusedIfRetentionWouldOvertakeAGroup(t *testing.T) {
+	c := startConfigured(t, 0, withBackup(t, t.TempDir()))
+	c.awaitOutput(1, statusCommand, nil, 0, `backup: complete`)
+	c.createTopic(1, "orders", 1)
+	old := &kgo.Record{Topic: "orders", Value: []byte("old"), Timestamp: time.Now().Add(-time.Hour)}
+	c.must(c.client(c.kafka(1)).ProduceSync(c.ctx, old).FirstErr())
+	c.prints(1, backupCommand, []string{"now"}, 0)
+	c.deleteTopic(1, "orders")
+	c.createTopic(1, "orders", 1)
+	c.produce(c.client(c.kafka(1)), "orders", "new", 1, 1)
+
+	expiring := []string{"orders", "--topic-config", "retention.ms=60000"}
+	c.prints(2, restoreCommand, append(expiring, "--dry-run"), 0, `retention will delete about`)
+	c.commit("reader", "orders", 0)
+	c.prints(2, restoreCommand, append(expiring, "--yes"), 1, `retention would delete restored records`)
+
+	client, addr := admin.NewClient(nil), c.nodes[2].cfg.Admin.Listen
+	defer client.Close()
+	plan, err := client.PlanRestore(c.ctx, addr, restore.Request{Topic: "orders", Config: map[string]string{"retention.ms": "60000"}})
+	c.must(err)
+	if err := client.StartRestore(c.ctx, addr, plan.ID); err == nil || !strings.Contains(err.Error(), "retention would delete") {
+		t.Fatalf("the node starts the refused plan: %v", err)
+	}
+
+	c.prints(2, restoreCommand, []string{"orders", "--topic-config", "retention.ms=-1", "--topic-config", "retention.bytes=-1", "--yes"}, 0, `restored; `)
+	if first := c.next("reader", "orders"); string(first.Value) != "old" {
+		t.Errorf("the group continues with %q", first.Value)
 	}
 }
 

@@ -26,15 +26,20 @@ const (
 // ErrTooLarge is returned for a plan that needs more disk space than a broker has.
 var ErrTooLarge = errors.New("the restore does not fit: delete a topic, lower a retention or add space, or restore less with --topic")
 
+// errOvertakesGroups protects the newer records: by default, a consumer whose position has been deleted continues at the log end.
+var errOvertakesGroups = errors.New("retention would delete restored records at once, and a group that has to read them could then skip the newer " +
+	"records too: add --topic-config retention.ms=-1 --topic-config retention.bytes=-1, and set the limits again when the groups have caught up")
+
 // Refusal returns the reason why the plan cannot be executed, or nil if it can.
 func (p *Plan) Refusal() error {
-	switch {
-	case p.AlreadyRestored:
+	if p.AlreadyRestored {
 		return nil
-	case p.empty():
-		return errEmpty
-	case p.Exposure != "":
-		return errors.New(p.Exposure)
+	}
+	if err := p.refusalAtAnySize(); err != nil {
+		return err
+	}
+
+	switch {
 	case !p.TooLarge:
 		return nil
 	case p.OffsetGap.Estimated > 0 && p.Space-p.OffsetGap.Estimated/fillerOffsetsPerByte <= p.FreeSpace:
@@ -44,6 +49,19 @@ func (p *Plan) Refusal() error {
 		return fmt.Errorf("%w; compacted topics take %s with their superseded records, which --compact leaves out", ErrTooLarge, progress.Bytes(p.CompactableBytes))
 	}
 	return ErrTooLarge
+}
+
+// refusalAtAnySize returns the reasons for a refusal that free space does not change.
+func (p *Plan) refusalAtAnySize() error {
+	switch {
+	case p.empty():
+		return errEmpty
+	case p.Exposure != "":
+		return errors.New(p.Exposure)
+	case p.Merge != nil && p.Merge.GroupsReadReturning && p.Topics[0].ExpiredBytes > 0:
+		return errOvertakesGroups
+	}
+	return nil
 }
 
 // FreeSpace is the free space above disk.reserve on the fullest broker.
@@ -64,9 +82,14 @@ func (r FreeSpace) shortage(bytes int64) string {
 // estimateEmptyOffsets estimates how many offsets of a topic have no record. The backup does not count records, so it assumes that
 // every offset of a compacted topic is empty, and that another topic has at most one record per byte.
 func estimateEmptyOffsets(s *format.State, t Topic) (n int64) {
+	var length int64
 	for p := range t.Partitions {
-		n += s.Partitions[format.TP{Topic: t.ID, Partition: p}].Start
+		log := s.Partitions[t.tp(p)]
+		n += log.Start
+		length += log.End - log.Start
 	}
+	n += max(0, length-t.Offsets) // between and after the logs that a merge joins
+
 	config := make(map[string]string)
 	maps.Copy(config, s.Cluster.Defaults)
 	maps.Copy(config, s.Topics[t.ID].Config)

@@ -34,6 +34,8 @@ type MergeSummary struct {
 	Kept      int64    `json:"kept_offsets"`      // the offsets that were written since
 	Moves     []Move   `json:"moves,omitempty"`
 	Repeats   []Repeat `json:"repeats,omitempty"`
+	// GroupsReadReturning means that a consumer group continues at an offset that comes back.
+	GroupsReadReturning bool `json:"groups_read_returning,omitempty"`
 }
 
 // Move says that the records from First to Last of a partition get the offsets from To on.
@@ -136,8 +138,8 @@ func ofPartition(values []int64, n int32) int64 {
 	return values[n]
 }
 
-// placePartition puts the spans' logs of a partition one after the other. No record moves down, so a consumer that keeps its
-// position in the topic in use skips none of that topic's records.
+// placePartition puts the spans' logs of a partition one after the other. No record moves down, so a position in the topic in
+// use is not above the record that it stood for.
 func (m *merged) placePartition(n int32, free, plannedShift int64) {
 	whole := format.Partition{Start: m.spans[0].Starts[n], FullyStored: true}
 	var logs []placedLog
@@ -212,8 +214,11 @@ func (m *merged) placeGroups() {
 		key := format.GroupTP{Group: at.Group, Topic: m.topic, Partition: at.Partition}
 		if at.Share {
 			m.state.ShareOffsets[key] = o.Offset
-		} else {
-			m.state.Offsets[key] = o
+			continue
+		}
+		m.state.Offsets[key] = o
+		if o.Offset < m.endOfReturning(at.Partition) {
+			m.summary.GroupsReadReturning = true
 		}
 	}
 
@@ -221,6 +226,14 @@ func (m *merged) placeGroups() {
 		m.summary.Repeats = append(m.summary.Repeats, Repeat{Group: group, Offsets: repeats[group]})
 	}
 	slices.SortStableFunc(m.summary.Repeats, func(a, b Repeat) int { return cmp.Compare(b.Offsets, a.Offsets) })
+}
+
+// endOfReturning returns the offset after the last one that comes back in a partition.
+func (m *merged) endOfReturning(partition int32) int64 {
+	if m.spans[0].Overtaken == nil {
+		return m.logs[partition][0].end
+	}
+	return m.spans[0].Last.Partitions[format.TP{Topic: m.topic, Partition: partition}].Start
 }
 
 // inAllPartitions gives every group a position in every partition. Without one, it might begin at the log end.

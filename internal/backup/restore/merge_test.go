@@ -39,7 +39,7 @@ func TestRecreatedTopicFollowsTheDeletedOne(t *testing.T) {
 	m := mergeSpans(old.Last, []*archive.Span{old, recreated}, &Merge{FirstFree: []int64{110, 9}})
 
 	want := MergeSummary{Returning: 97, Kept: 30, Moves: []Move{{Partition: 0, First: 0, Last: 29, To: 110}},
-		Repeats: []Repeat{{"done", 30}, {"behind", 20}, {"new", 5}, {"stopped", 0}}}
+		Repeats: []Repeat{{"done", 30}, {"behind", 20}, {"new", 5}, {"stopped", 0}}, GroupsReadReturning: true}
 	if !reflect.DeepEqual(m.summary, want) {
 		t.Errorf("got %+v, want %+v", m.summary, want)
 	}
@@ -89,9 +89,36 @@ func TestOnlyOvertakenGroupsGoBack(t *testing.T) {
 	span.Overtaken = map[archive.Position]int64{{Group: "overtaken"}: 30}
 	m := mergeSpans(span.Last, []*archive.Span{span}, new(Merge))
 
-	want := MergeSummary{Returning: 70, Kept: 20, Repeats: []Repeat{{"overtaken", 65}, {"current", 0}}}
+	want := MergeSummary{Returning: 70, Kept: 20, Repeats: []Repeat{{"overtaken", 65}, {"current", 0}}, GroupsReadReturning: true}
 	if got := offsetsIn(m, 0); !reflect.DeepEqual(got, map[string]int64{"overtaken": 30, "current": 90}) || !reflect.DeepEqual(m.summary, want) {
 		t.Errorf("the groups continue at %v, with %+v", got, m.summary)
+	}
+}
+
+func TestGroupsThatAreAheadReadNothingThatReturns(t *testing.T) {
+	trimmed := spanWith(1, map[format.Bytes]int64{"current": 80}, [2]int64{80, 100})
+	trimmed.Starts[0] = 10
+	trimmed.Overtaken = map[archive.Position]int64{}
+	deleted := spanWith(1, map[format.Bytes]int64{"done": 100}, [2]int64{10, 100})
+	deleted.Last.ShareOffsets = map[format.GroupTP]int64{{Group: "queue", Topic: 1}: 10} // a share group follows the log start offset
+
+	for name, spans := range map[string][]*archive.Span{"trimmed": {trimmed}, "recreated": {deleted, spanWith(2, nil, [2]int64{0, 30})}} {
+		if m := mergeSpans(spans[0].Last, spans, &Merge{FirstFree: []int64{100}}); m.summary.GroupsReadReturning {
+			t.Errorf("%s: the groups continue at %v, which are said to return", name, offsetsIn(m, 0))
+		}
+	}
+}
+
+func TestOffsetsBetweenMergedLogsNeedFillers(t *testing.T) {
+	old := spanWith(1, nil, [2]int64{4, 10}, [2]int64{0, 10})
+	recreated := spanWith(2, nil, [2]int64{500, 600}, [2]int64{9000, 9000})
+	p := &Plan{Topics: []Topic{{ID: 1, Bytes: 1 << 20}}, Merge: &Merge{FirstFree: []int64{10, 10}}}
+	m := mergeSpans(old.Last, []*archive.Span{old, recreated}, p.Merge)
+	p.adoptMerged(m)
+
+	p.estimateCost(m.state, Target{FreeSpace: -1})
+	if got := p.Topics[0]; got.Fillers != 4+490+8990 || got.FileFillers != 490+8990 {
+		t.Errorf("the plan has %d fillers, and %d in segment files", got.Fillers, got.FileFillers)
 	}
 }
 

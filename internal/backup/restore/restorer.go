@@ -228,10 +228,9 @@ func (r *Restorer) Start(ctx context.Context, id string) error {
 		return errBusy
 	case p == nil || p.ID != id:
 		return errors.New("the node has made another plan since, or was restarted: run the command again")
-	case p.empty():
-		return errEmpty
-	case p.Exposure != "":
-		return errors.New(p.Exposure)
+	}
+	if err := p.refusalAtAnySize(); err != nil {
+		return err
 	}
 	if why := r.cfg.FreeSpace(false).shortage(p.Space); why != "" {
 		return fmt.Errorf("%s; %w", why, ErrTooLarge)

@@ -152,7 +152,8 @@ func printMerge(w io.Writer, p *restore.Plan) {
 	if m.InUse != 0 {
 		fmt.Fprintln(w, "the topic's clients wait while it is deleted and written again; its records are then only in the backup, until the brokers have them")
 	}
+	fmt.Fprintln(w, "stop consumers that assign partitions themselves, keep their own offsets or have committed none: they could skip records")
 	if len(m.Sources) > 1 {
-		fmt.Fprintln(w, "stop consumers that assign partitions themselves, keep their own offsets or commit none: they would continue at offsets that have moved")
+		fmt.Fprintln(w, "before they start again, move their stored offsets as the plan of the restore that has finished lists them")
 	}
 }
