@@ -70,10 +70,14 @@ GO_TEST   = $(AS_BUILT) $(TOOLS_GC) $(GO) run ./internal/testkit/testrun -timeou
   $(GO) test -json -exec 'env $(if $(LONG_RUN),GOGC=100) $(filter CGO_%,$(AS_BUILT))' -p $(TEST_JOBS) -vet=off -timeout $(TEST_TIMEOUT) $(TEST_FLAGS)
 # Go gives all timers of a synctest bubble one context in the race detector, which crashes if two threads fire
 # timers at once. So each test binary gets one thread. Races are found by missing order, and need no second one.
-RACE_TEST = $(call GO_TEST,CGO_ENABLED=1 GORACE="atexit_sleep_ms=0 $$GORACE") -race -cpu 1 -gcflags=all=-dwarf=false
+RACE_TEST = $(RACE_THREADS) -cpu 1
+RACE_THREADS = $(call GO_TEST,CGO_ENABLED=1 GORACE="atexit_sleep_ms=0 $$GORACE") -race -gcflags=all=-dwarf=false
+# The long tests of this package run whole clusters in real time. Under the race detector, each cluster needs a core to send its
+# heartbeats in time. So test-full runs the package alone and on all threads. None of its bubbles has a second goroutine.
+REAL_TIME  := ./cmd/lockstep
 # These start no goroutine (treetest checks it), so the race detector would only make them ten times slower.
 SEQUENTIAL := ./fsm/... ./kafkawire ./configs ./deploy ./e2e/check ./e2e/bench/report ./e2e/soak/growth ./internal/sys/boltfile ./internal/sys/failpoint ./internal/testkit/mutant/overlay ./internal/testkit/treetest
-CONCURRENT  = $(filter-out $(shell $(GO) list $(SEQUENTIAL)),$(shell $(GO) list ./...))
+CONCURRENT  = $(filter-out $(shell $(GO) list $(SEQUENTIAL) $(REAL_TIME)),$(shell $(GO) list ./...))
 # test-race takes the packages that a record or a request passes, and the whole nodes of ./internal/testkit/slips, which run the
 # goroutines of most others. Compiling and running all packages again would take a quarter of an hour, so that is left to test-full.
 RACED      := ./cmd/lockstep ./internal/replica/apply/... ./internal/testkit/slips ./proxy/server ./proxy/fetchsession ./proxy/memory \
@@ -121,8 +125,10 @@ test-race: race-detector ## the short tests of the central packages under the ra
 	@$(RACE_TEST) -short $(RACED)
 
 test-full: race-detector ## all tests, under the race detector where there are goroutines; needs a C compiler
-	@echo 'go test -race, in the packages with goroutines'
-	@$(RACE_TEST) $(SLOWEST) $(CONCURRENT)
+	@echo 'go test -race, with clusters in real time'
+	@$(RACE_THREADS) $(REAL_TIME)
+	@echo 'go test -race, in the other packages with goroutines'
+	@$(RACE_TEST) $(filter-out $(REAL_TIME),$(SLOWEST)) $(CONCURRENT)
 	@echo 'go test, in the others'
 	@$(call GO_TEST) $(SEQUENTIAL)
 
@@ -131,7 +137,7 @@ race-detector:
 
 nightly: ## the checks that have waited longest: make nightly BUDGET=30m STEPS='^(fuzz|chaos)'
 release-check: ## the checks of a release that have not passed on this commit; needs root and a Docker engine
-release-check: BUDGET = 235m
+release-check: BUDGET = 330m
 nightly release-check:
 	-.ci/install nightly
 	$(GO) build -o bin/nightly ./internal/testkit/nightly

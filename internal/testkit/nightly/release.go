@@ -7,7 +7,7 @@ import (
 )
 
 // releaseBudget is what the steps of a release may take together on two cores.
-const releaseBudget = 250 * minute
+const releaseBudget = 300 * minute
 
 // buildPreviousRelease builds harness.PreviousRelease, beside which pauses are judged.
 const buildPreviousRelease = `dir=$(dirname "$LOCKSTEP_BIN") && rm -rf "$dir" && mkdir -p "$dir" &&

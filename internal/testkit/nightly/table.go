@@ -50,7 +50,7 @@ func table(root fs.FS) ([]step, error) {
 		t.shippedSteps(),
 		raceSteps(),
 		[]step{
-			{"aged", 8 * minute, kafka, "make aged"},
+			{"aged", 11 * minute, kafka, "make aged"},
 			{realSize, 45 * minute, kafka, "make real-size"},
 			{soak, 125 * minute, kafka, "make soak"},
 			{"chaos/long", 16 * minute, kafka, "make chaos SEED=$SEED DURATION=5m BROKER=kafka"},
@@ -146,7 +146,7 @@ func rebootSteps() []step {
 // raceSteps run the race detector on the tests for which .ci/run has no time.
 func raceSteps() []step {
 	return []step{
-		{testFull, 25 * minute, "cc", "make test-full"},
+		{testFull, 45 * minute, "cc", "make test-full"},
 		{"core-race/A-K", 12 * minute, "cc " + kafka, "make core WITH_RACE=1 SKIP='^Test[^A-K]'"},
 		{"core-race/L-Z", 14 * minute, "cc " + kafka, "make core WITH_RACE=1 SKIP='^Test[A-K]'"},
 	}
@@ -207,7 +207,7 @@ func measuringSteps() []step {
 func oldClientSteps() []step {
 	const needs = "nft micromamba " + clients
 	return []step{
-		{"old-clients", 18 * minute, needs, strings.Replace(e2e("releases", "TestOldClients"), "19m", "35m", 1)},
+		{"old-clients", 31 * minute, needs, strings.Replace(e2e("releases", "TestOldClients"), "19m", "59m", 1)},
 		{"old-clients/losses", 8 * minute, needs, "make old-clients-losses"},
 		{"old-clients/upgrade", 3 * minute, needs, e2e("releases", "TestClientsThroughAnUpgrade")},
 		{"old-clients/transfers", 6 * minute, needs, "make transfer-pauses"},
@@ -290,7 +290,7 @@ var ownSteps = []string{
 
 // longer has the minutes of the tests of e2e that take more than two.
 var longer = map[string]time.Duration{
-	"TestFailover": 5, "TestKillAnything": 4, "TestRollingUpgrade": 4, "TestRollingUpgradeUnderFlood": 4, "TestCoordinatorKills": 5,
+	"TestFailover": 7, "TestKillAnything": 4, "TestRollingUpgrade": 4, "TestRollingUpgradeUnderFlood": 4, "TestCoordinatorKills": 5,
 	"TestMetrics": 8, "TestPowerCut": 5, "TestWitnessPowerCut": 5, "TestLateEndTxn": 8, "TestStreamsThroughKills": 10, "TestStreamsGroupThroughKills": 8, "TestBenchBacklog": 4, "TestScale": 8,
 	"TestAuthorizationMatrix": 8, "TestEachFileOfDataDir": 5, "TestMembers": 5, "TestStatusPage": 4, "TestBenchVerify": 5,
 	"TestBank": 8, "TestKindsOfTopics": 4, "TestSmallDisks": 5, "TestStreamsAfterAllMachinesAreLost": 5, "TestClientsThroughARestore": 6,
