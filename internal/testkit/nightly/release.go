@@ -7,7 +7,7 @@ import (
 )
 
 // releaseBudget is what the steps of a release may take together on two cores.
-const releaseBudget = 300 * minute
+const releaseBudget = 330 * minute
 
 // buildPreviousRelease builds harness.PreviousRelease, beside which pauses are judged.
 const buildPreviousRelease = `dir=$(dirname "$LOCKSTEP_BIN") && rm -rf "$dir" && mkdir -p "$dir" &&
@@ -76,8 +76,8 @@ var releaseSteps = []releaseStep{
 
 // stepsOfReleases are in the table only for a release: make nightly has longer ones, or .ci/run has them.
 var stepsOfReleases = []step{
-	{"lint", 5 * minute, "", "make lint"},
-	{"test", 7 * minute, "", "make test SHORT=false"},
+	{"lint", 10 * minute, "", "make lint"},
+	{"test", 16 * minute, "", "make test SHORT=false"},
 	{"rules-and-chart", minute, "promtool", "make rules helm-check"},
 	{"one-to-three/short", 4 * minute, "root python3 " + kafka, "make one-to-three MIB=16 ONLY='Java|streams-group'"},
 	{"cutoff/short", 3 * minute, clients, "make cutoff ONLY=lockstep/peers"},

@@ -104,7 +104,7 @@ func table(root fs.FS) ([]step, error) {
 // shippedSteps install what is shipped, in each way.
 func (t *tree) shippedSteps() []step {
 	return slices.Concat([]step{
-		{"dist-check", 8 * minute, "root dpkg", "make dist-check"},
+		{"dist-check", 12 * minute, "root dpkg", "make dist-check"},
 		{"clone-check", 8 * minute, "root", "make clone-check ARCHES=$(go env GOHOSTARCH)"},
 		{"macos", 4 * minute, "", "make macos-check"},
 		{"one-to-three", 12 * minute, "root python3 " + kafka, "make one-to-three"},
@@ -121,7 +121,7 @@ func (t *tree) shippedSteps() []step {
 		{"compose/next-day", 15 * minute, "root dnsmasq " + engine, "deploy/compose-move-check next-day"},
 		{"compose/upgrade", 15 * minute, "root dnsmasq " + engine, "deploy/compose-move-check upgrade"},
 		{"compose/runbooks", 6 * minute, "root dnsmasq " + engine, "deploy/compose-move-check runbooks"},
-		{"compose/three", 8 * minute, engine, "deploy/compose-check"},
+		{"compose/three", 12 * minute, engine, "deploy/compose-check"},
 		{"compose/witness", 8 * minute, engine, "deploy/compose-check --witness"},
 		{"compose/three-upgrade", 12 * minute, engine, "deploy/compose-check --upgrade"},
 		{"compose/segments", 8 * minute, engine, "deploy/compose-check --segments"},
@@ -207,7 +207,7 @@ func measuringSteps() []step {
 func oldClientSteps() []step {
 	const needs = "nft micromamba " + clients
 	return []step{
-		{"old-clients", 31 * minute, needs, strings.Replace(e2e("releases", "TestOldClients"), "19m", "59m", 1)},
+		{"old-clients", 20 * minute, needs, strings.Replace(e2e("releases", "TestOldClients"), "19m", "39m", 1)},
 		{"old-clients/losses", 8 * minute, needs, "make old-clients-losses"},
 		{"old-clients/upgrade", 3 * minute, needs, e2e("releases", "TestClientsThroughAnUpgrade")},
 		{"old-clients/transfers", 6 * minute, needs, "make transfer-pauses"},
