@@ -49,8 +49,8 @@ is overwritten. Clients see each topic as soon as it is complete.
 
 A topic may be in use. If clients have created it again after its deletion, its new records follow
 the restored ones. If retention or DeleteRecords has removed records, they come back in front of
-the others. Its clients wait meanwhile, and no consumer group skips a record. The plan says which
-records get new offsets, and what may be read twice.
+the others. Its clients wait meanwhile, and no group that has committed offsets skips a record.
+The plan says which records get new offsets, and what may be read twice.
 
 New records get offsets above all that a topic of the same name has used, so that no consumer
 skips a new record. The offsets in between stay unused, and the plan shows the first new offsets.
@@ -251,6 +251,11 @@ func (f *restoreFlags) execute(ctx context.Context, cmd *cobra.Command, client *
 		}
 		if plan.Point != shown.Point || (plan.Merge == nil) != (shown.Merge == nil) {
 			return fmt.Errorf("topic %s has changed since its plan was shown, and was not restored", shown.Request.Topic)
+		}
+		if plan.Merge != nil && !slices.Equal(plan.Merge.Shifts, shown.Merge.Shifts) { // the operator may rely on the new offsets
+			if err := printResult(cmd.OutOrStdout(), f.output, plan, display.RestorePlan); err != nil {
+				return err
+			}
 		}
 	}
 	if err := client.StartRestore(ctx, addr, plan.ID); err != nil {

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -244,29 +245,56 @@ func TestRestoreIsRefusedIfRetentionWouldOvertakeAGroup(t *testing.T) {
 	c := startConfigured(t, 0, withBackup(t, t.TempDir()))
 	c.awaitOutput(1, statusCommand, nil, 0, `backup: complete`)
 	c.createTopic(1, "orders", 1)
-	old := &kgo.Record{Topic: "orders", Value: []byte("old"), Timestamp: time.Now().Add(-time.Hour)}
-	c.must(c.client(c.kafka(1)).ProduceSync(c.ctx, old).FirstErr())
+	producer := c.client(c.kafka(1))
+	c.must(producer.ProduceSync(c.ctx, &kgo.Record{Topic: "orders", Value: []byte("old"), Timestamp: time.Now().Add(-2 * time.Hour)}).FirstErr())
+	c.produce(producer, "orders", "recent", 1, 1) // usually in the same frame, which then does not count as expired
 	c.prints(1, backupCommand, []string{"now"}, 0)
 	c.deleteTopic(1, "orders")
 	c.createTopic(1, "orders", 1)
 	c.produce(c.client(c.kafka(1)), "orders", "new", 1, 1)
 
-	expiring := []string{"orders", "--topic-config", "retention.ms=60000"}
-	c.prints(2, restoreCommand, append(expiring, "--dry-run"), 0, `retention will delete about`)
-	c.commit("reader", "orders", 0)
-	c.prints(2, restoreCommand, append(expiring, "--yes"), 1, `retention would delete restored records`)
-
 	client, addr := admin.NewClient(nil), c.nodes[2].cfg.Admin.Listen
 	defer client.Close()
-	plan, err := client.PlanRestore(c.ctx, addr, restore.Request{Topic: "orders", Config: map[string]string{"retention.ms": "60000"}})
+	expiring := restore.Request{Topic: "orders", Config: map[string]string{"retention.ms": "3600000"}}
+	plan, err := client.PlanRestore(c.ctx, addr, expiring)
 	c.must(err)
-	if err := client.StartRestore(c.ctx, addr, plan.ID); err == nil || !strings.Contains(err.Error(), "retention would delete") {
+	c.commit("reader", "orders", 0) // until now, no group could be overtaken
+	c.must(client.StartRestore(c.ctx, addr, plan.ID))
+	if err := awaitRestore(c.ctx, client, addr, plan.ID, io.Discard); err == nil || !strings.Contains(err.Error(), "retention may delete") {
+		t.Fatalf("after a first commit, the restore ends with %v", err)
+	}
+
+	c.prints(2, restoreCommand, []string{"orders", "--topic-config", "retention.ms=3600000", "--dry-run"}, 1, `retention may delete .* restore topic orders alone`)
+	plan, err = client.PlanRestore(c.ctx, addr, expiring)
+	c.must(err)
+	if err := client.StartRestore(c.ctx, addr, plan.ID); err == nil || !strings.Contains(err.Error(), "retention may delete") {
 		t.Fatalf("the node starts the refused plan: %v", err)
 	}
 
 	c.prints(2, restoreCommand, []string{"orders", "--topic-config", "retention.ms=-1", "--topic-config", "retention.bytes=-1", "--yes"}, 0, `restored; `)
 	if first := c.next("reader", "orders"); string(first.Value) != "old" {
 		t.Errorf("the group continues with %q", first.Value)
+	}
+}
+
+// Of several topics, each is planned again when its turn comes.
+func TestPlanIsPrintedAgainIfItsOffsetsHaveChanged(t *testing.T) {
+	c := startConfigured(t, 0, withBackup(t, t.TempDir()))
+	c.recreateOrders()
+	c.produce(c.client(c.kafka(1)), "orders", "new", 1, 4)
+
+	client, addr := admin.NewClient(nil), c.nodes[2].cfg.Admin.Listen
+	defer client.Close()
+	shown, err := client.PlanRestore(c.ctx, addr, restore.Request{Topic: "orders"})
+	c.must(err)
+	c.deleteRecords("orders", 2)
+
+	var printed strings.Builder
+	cmd := restoreCommand()
+	cmd.SetOut(&printed)
+	c.must((&restoreFlags{topics: []string{"payments", "orders"}}).execute(c.ctx, cmd, client, addr, shown))
+	if !strings.Contains(printed.String(), "2 to 3 become 3 to 4") {
+		t.Errorf("after the moves %+v, the command prints:\n%s", shown.Merge.Moves, &printed)
 	}
 }
 

@@ -26,10 +26,6 @@ const (
 // ErrTooLarge is returned for a plan that needs more disk space than a broker has.
 var ErrTooLarge = errors.New("the restore does not fit: delete a topic, lower a retention or add space, or restore less with --topic")
 
-// errOvertakesGroups protects the newer records: by default, a consumer whose position has been deleted continues at the log end.
-var errOvertakesGroups = errors.New("retention would delete restored records at once, and a group that has to read them could then skip the newer " +
-	"records too: add --topic-config retention.ms=-1 --topic-config retention.bytes=-1, and set the limits again when the groups have caught up")
-
 // Refusal returns the reason why the plan cannot be executed, or nil if it can.
 func (p *Plan) Refusal() error {
 	if p.AlreadyRestored {
@@ -58,10 +54,8 @@ func (p *Plan) refusalAtAnySize() error {
 		return errEmpty
 	case p.Exposure != "":
 		return errors.New(p.Exposure)
-	case p.Merge != nil && p.Merge.GroupsReadReturning && p.Topics[0].ExpiredBytes > 0:
-		return errOvertakesGroups
 	}
-	return nil
+	return p.retentionRefusal()
 }
 
 // FreeSpace is the free space above disk.reserve on the fullest broker.
@@ -170,13 +164,12 @@ func (p *Plan) estimateCost(s *format.State, target Target) {
 	p.Segments = target.Segments
 	p.CopySegments = target.HasOtherBrokers && target.CopySegments
 
-	p.OffsetGap.Seconds = copytime.Work{Fillers: p.OffsetGap.Offsets()}.ByProduce().Seconds()
-
-	var padding copytime.Work
+	var padding, gaps copytime.Work
 	for i := range p.Topics {
 		t := &p.Topics[i]
 		t.setFillerEstimates(s)
 		padding.Fillers += t.Fillers
+		gaps.Fillers += t.SkippedOffsets() // a gap that a merge puts records behind is part of t.Fillers
 		p.Seconds += t.seconds(p.Segments)
 		if target.HasOtherBrokers {
 			p.CopySeconds += t.writeTime(p.CopySegments, target.CopyRate).Seconds()
@@ -191,7 +184,8 @@ func (p *Plan) estimateCost(s *format.State, target Target) {
 	}
 
 	// The gaps are written only with the first new records, but must not fill the disks then.
-	p.Space = spaceOf(p.Topics, segmentsEverywhere) + p.OffsetGap.Offsets()/fillerOffsetsPerByte
+	p.OffsetGap.Seconds = gaps.ByProduce().Seconds()
+	p.Space = spaceOf(p.Topics, segmentsEverywhere) + gaps.Fillers/fillerOffsetsPerByte
 	if why := (FreeSpace{target.FullestNode, target.FreeSpace}).shortage(p.Space); why != "" {
 		p.TooLarge = true
 		p.Warnings = append(p.Warnings, why)

@@ -24,6 +24,8 @@ type Merge struct {
 	// Shifts are, by partition, how far the offsets of the last source rise. They do not shrink when its log start offset advances,
 	// because the operator may translate stored offsets by the plan.
 	Shifts []int64 `json:"shifts,omitempty"`
+	// MayExpire means that retention may delete some of the records at once.
+	MayExpire bool `json:"may_expire,omitempty"`
 
 	MergeSummary
 }
@@ -34,8 +36,8 @@ type MergeSummary struct {
 	Kept      int64    `json:"kept_offsets"`      // the offsets that were written since
 	Moves     []Move   `json:"moves,omitempty"`
 	Repeats   []Repeat `json:"repeats,omitempty"`
-	// GroupsReadReturning means that a consumer group continues at an offset that comes back.
-	GroupsReadReturning bool `json:"groups_read_returning,omitempty"`
+	// GroupsAreBehind means that a consumer group has yet to read a record that comes back or moves.
+	GroupsAreBehind bool `json:"groups_are_behind,omitempty"`
 }
 
 // Move says that the records from First to Last of a partition get the offsets from To on.
@@ -217,8 +219,8 @@ func (m *merged) placeGroups() {
 			continue
 		}
 		m.state.Offsets[key] = o
-		if o.Offset < m.endOfReturning(at.Partition) {
-			m.summary.GroupsReadReturning = true
+		if o.Offset < m.endOfChanges(at.Partition) {
+			m.summary.GroupsAreBehind = true
 		}
 	}
 
@@ -228,12 +230,14 @@ func (m *merged) placeGroups() {
 	slices.SortStableFunc(m.summary.Repeats, func(a, b Repeat) int { return cmp.Compare(b.Offsets, a.Offsets) })
 }
 
-// endOfReturning returns the offset after the last one that comes back in a partition.
-func (m *merged) endOfReturning(partition int32) int64 {
-	if m.spans[0].Overtaken == nil {
-		return m.logs[partition][0].end
+// endOfChanges returns the offset after the last record that comes back or moves in a partition. A record that moves gets the
+// retention of the old topic, which may be shorter.
+func (m *merged) endOfChanges(partition int32) int64 {
+	at := format.TP{Topic: m.topic, Partition: partition}
+	if len(m.spans) == 1 && m.spans[0].Overtaken != nil {
+		return m.spans[0].Last.Partitions[at].Start
 	}
-	return m.spans[0].Last.Partitions[format.TP{Topic: m.topic, Partition: partition}].Start
+	return m.state.Partitions[at].End
 }
 
 // inAllPartitions gives every group a position in every partition. Without one, it might begin at the log end.

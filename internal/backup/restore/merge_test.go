@@ -39,7 +39,7 @@ func TestRecreatedTopicFollowsTheDeletedOne(t *testing.T) {
 	m := mergeSpans(old.Last, []*archive.Span{old, recreated}, &Merge{FirstFree: []int64{110, 9}})
 
 	want := MergeSummary{Returning: 97, Kept: 30, Moves: []Move{{Partition: 0, First: 0, Last: 29, To: 110}},
-		Repeats: []Repeat{{"done", 30}, {"behind", 20}, {"new", 5}, {"stopped", 0}}, GroupsReadReturning: true}
+		Repeats: []Repeat{{"done", 30}, {"behind", 20}, {"new", 5}, {"stopped", 0}}, GroupsAreBehind: true}
 	if !reflect.DeepEqual(m.summary, want) {
 		t.Errorf("got %+v, want %+v", m.summary, want)
 	}
@@ -89,22 +89,38 @@ func TestOnlyOvertakenGroupsGoBack(t *testing.T) {
 	span.Overtaken = map[archive.Position]int64{{Group: "overtaken"}: 30}
 	m := mergeSpans(span.Last, []*archive.Span{span}, new(Merge))
 
-	want := MergeSummary{Returning: 70, Kept: 20, Repeats: []Repeat{{"overtaken", 65}, {"current", 0}}, GroupsReadReturning: true}
+	want := MergeSummary{Returning: 70, Kept: 20, Repeats: []Repeat{{"overtaken", 65}, {"current", 0}}, GroupsAreBehind: true}
 	if got := offsetsIn(m, 0); !reflect.DeepEqual(got, map[string]int64{"overtaken": 30, "current": 90}) || !reflect.DeepEqual(m.summary, want) {
 		t.Errorf("the groups continue at %v, with %+v", got, m.summary)
 	}
 }
 
-func TestGroupsThatAreAheadReadNothingThatReturns(t *testing.T) {
+func TestGroupIsBehindUntilItHasReadWhatReturnsOrMoves(t *testing.T) {
 	trimmed := spanWith(1, map[format.Bytes]int64{"current": 80}, [2]int64{80, 100})
 	trimmed.Starts[0] = 10
 	trimmed.Overtaken = map[archive.Position]int64{}
 	deleted := spanWith(1, map[format.Bytes]int64{"done": 100}, [2]int64{10, 100})
 	deleted.Last.ShareOffsets = map[format.GroupTP]int64{{Group: "queue", Topic: 1}: 10} // a share group follows the log start offset
 
-	for name, spans := range map[string][]*archive.Span{"trimmed": {trimmed}, "recreated": {deleted, spanWith(2, nil, [2]int64{0, 30})}} {
-		if m := mergeSpans(spans[0].Last, spans, &Merge{FirstFree: []int64{100}}); m.summary.GroupsReadReturning {
-			t.Errorf("%s: the groups continue at %v, which are said to return", name, offsetsIn(m, 0))
+	for name, c := range map[string]struct {
+		spans  []*archive.Span
+		behind bool
+	}{
+		"trimmed":                {[]*archive.Span{trimmed}, false},
+		"recreated and empty":    {[]*archive.Span{deleted, spanWith(2, nil, [2]int64{0, 0})}, false},
+		"recreated with records": {[]*archive.Span{deleted, spanWith(2, nil, [2]int64{0, 30})}, true},
+	} {
+		if m := mergeSpans(c.spans[0].Last, c.spans, &Merge{FirstFree: []int64{100}}); m.summary.GroupsAreBehind != c.behind {
+			t.Errorf("%s: the groups continue at %v, and behind is not %t", name, offsetsIn(m, 0), c.behind)
+		}
+	}
+}
+
+func TestOnePartitionMayHaveAllBytesOfATopic(t *testing.T) {
+	for limit, want := range map[string]bool{"999": true, "1000": false, "-1": false} {
+		topic := &Topic{Partitions: 6, Bytes: 1000, Config: map[string]string{"cleanup.policy": "delete", "retention.bytes": limit}}
+		if got := topic.mayExpire(t.Context(), nil, sample{}, Target{}); got != want {
+			t.Errorf("with retention.bytes=%s, mayExpire is %t", limit, got)
 		}
 	}
 }
@@ -112,13 +128,17 @@ func TestGroupsThatAreAheadReadNothingThatReturns(t *testing.T) {
 func TestOffsetsBetweenMergedLogsNeedFillers(t *testing.T) {
 	old := spanWith(1, nil, [2]int64{4, 10}, [2]int64{0, 10})
 	recreated := spanWith(2, nil, [2]int64{500, 600}, [2]int64{9000, 9000})
-	p := &Plan{Topics: []Topic{{ID: 1, Bytes: 1 << 20}}, Merge: &Merge{FirstFree: []int64{10, 10}}}
+	p := &Plan{Topics: []Topic{{ID: 1, Bytes: 1 << 20}}, Merge: &Merge{FirstFree: []int64{500, 9000}}}
+	p.OffsetGap.Final = 490 + 8990
 	m := mergeSpans(old.Last, []*archive.Span{old, recreated}, p.Merge)
 	p.adoptMerged(m)
 
 	p.estimateCost(m.state, Target{FreeSpace: -1})
 	if got := p.Topics[0]; got.Fillers != 4+490+8990 || got.FileFillers != 490+8990 {
 		t.Errorf("the plan has %d fillers, and %d in segment files", got.Fillers, got.FileFillers)
+	}
+	if want := 1<<20 + p.Topics[0].Fillers/fillerOffsetsPerByte; p.Space != want || p.OffsetGap.Seconds != 0 {
+		t.Errorf("the gap counts again: the plan needs %d bytes, not %d, and %g s later", p.Space, want, p.OffsetGap.Seconds)
 	}
 }
 

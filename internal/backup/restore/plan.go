@@ -309,6 +309,7 @@ func (p *Plan) measure(ctx context.Context, a *archive.Archive, sources []archiv
 	}
 
 	samples := make(map[*Topic]sample)
+	var first sample
 	for _, src := range sources {
 		point := -1
 		for o, err := range a.Headers(ctx, src.Chain) {
@@ -324,14 +325,21 @@ func (p *Plan) measure(ctx context.Context, a *archive.Archive, sources []archiv
 				}
 				p.Bytes += f.PlainBytes
 				t.count(f, reads[f.Topic], target)
-				if f.PlainBytes > samples[t].bytes {
-					samples[t] = sample{src.Chain[point], i, f.PlainBytes}
+				frame := sample{src.Chain[point], i, f.PlainBytes}
+				if first.bytes == 0 {
+					first = frame
+				}
+				if frame.bytes > samples[t].bytes {
+					samples[t] = frame
 				}
 			}
 		}
 	}
 
 	estimateBatches(ctx, a, samples)
+	if p.Merge != nil {
+		p.Merge.MayExpire = p.Topics[0].mayExpire(ctx, a, first, target)
+	}
 	return nil
 }
 
@@ -339,7 +347,7 @@ func (p *Plan) measure(ctx context.Context, a *archive.Archive, sources []archiv
 func (t *Topic) count(f format.Frame, reads int64, target Target) {
 	t.Bytes += f.PlainBytes
 	t.RereadBytes += (reads - 1) * f.PlainBytes
-	if ms := t.retention(kafkaconfig.RetentionMs, target); ms >= 0 && f.NewestMs > 0 && f.NewestMs < target.Now.UnixMilli()-ms {
+	if t.hasExpired(f.NewestMs, target) {
 		t.ExpiredBytes += f.PlainBytes
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
+	"lockstep/kafkawire"
 )
 
 // Small batches take much longer to write than their size suggests, and the objects' headers do not count batches. A plan
@@ -17,7 +18,7 @@ const (
 	minSampledBytes  = 1 << 20
 )
 
-// sample is the largest frame of a topic.
+// sample is a frame of a topic.
 type sample struct {
 	point archive.Point
 	frame int // the frame's index in the point's object
@@ -29,13 +30,13 @@ func estimateBatches(ctx context.Context, a *archive.Archive, samples map[*Topic
 	for _, t := range largest[:min(len(largest), maxSampledTopics)] {
 		if t.Bytes >= minSampledBytes {
 			s := samples[t]
-			t.Batches = int64(float64(s.batches(ctx, a)) * float64(t.Bytes) / float64(s.bytes))
+			t.Batches = int64(float64(len(s.batches(ctx, a))) * float64(t.Bytes) / float64(s.bytes))
 		}
 	}
 }
 
-// batches counts the frame's batches. It returns 0 if the frame cannot be read; the restore reports that error later.
-func (s sample) batches(ctx context.Context, a *archive.Archive) (n int) {
+// batches returns the frame's batches, or none if the frame cannot be read; the restore reports that error later.
+func (s sample) batches(ctx context.Context, a *archive.Archive) (all []kafkawire.Batch) {
 	frame := -1
 	newFilter := func(*format.Object) func(uint64) bool {
 		return func(uint64) bool {
@@ -46,11 +47,11 @@ func (s sample) batches(ctx context.Context, a *archive.Archive) (n int) {
 
 	for f, err := range a.Frames(ctx, []archive.Point{s.point}, newFilter) {
 		if err != nil {
-			return 0
+			return nil
 		}
 		for _, section := range f.Sections {
-			n += len(section.Batches)
+			all = append(all, section.Batches...)
 		}
 	}
-	return n
+	return all
 }

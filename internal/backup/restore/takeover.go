@@ -48,7 +48,7 @@ var (
 
 // endsRestore reports whether another attempt is pointless after an error.
 func endsRestore(err error) bool {
-	final := []error{errNameTaken, errDeletedByOther, errPauseTooLong, errTooManyProducers}
+	final := []error{errNameTaken, errDeletedByOther, errPauseTooLong, errTooManyProducers, errOvertakesGroups}
 	return slices.ContainsFunc(final, func(target error) bool { return errors.Is(err, target) })
 }
 
@@ -106,6 +106,9 @@ func (r *Restorer) deleteInUse(ctx context.Context, p *Plan) error {
 	r.setStep(p, "checking the backup")
 	checked := make(map[uint64]bool)
 	if _, err := r.catchUp(ctx, p, checked); err != nil {
+		return err
+	}
+	if err := p.retentionRefusal(); err != nil { // a group may have made its first commit since the plan
 		return err
 	}
 

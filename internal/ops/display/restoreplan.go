@@ -153,7 +153,5 @@ func printMerge(w io.Writer, p *restore.Plan) {
 		fmt.Fprintln(w, "the topic's clients wait while it is deleted and written again; its records are then only in the backup, until the brokers have them")
 	}
 	fmt.Fprintln(w, "stop consumers that assign partitions themselves, keep their own offsets or have committed none: they could skip records")
-	if len(m.Sources) > 1 {
-		fmt.Fprintln(w, "before they start again, move their stored offsets as the plan of the restore that has finished lists them")
-	}
+	fmt.Fprintln(w, "they skip nothing if they start again at the offsets that the restore commits for their group, or else at the earliest offset")
 }
