@@ -169,7 +169,7 @@ func (p *Plan) estimateCost(s *format.State, target Target) {
 		t := &p.Topics[i]
 		t.setFillerEstimates(s)
 		padding.Fillers += t.Fillers
-		gaps.Fillers += t.SkippedOffsets() // a gap that a merge puts records behind is part of t.Fillers
+		gaps.Fillers += t.SkippedOffsets() // only the gaps at the log ends; t.Fillers has those that records follow
 		p.Seconds += t.seconds(p.Segments)
 		if target.HasOtherBrokers {
 			p.CopySeconds += t.writeTime(p.CopySegments, target.CopyRate).Seconds()

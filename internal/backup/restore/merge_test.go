@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"context"
 	"reflect"
 	"testing"
 	"time"
@@ -121,6 +122,17 @@ func TestOnePartitionMayHaveAllBytesOfATopic(t *testing.T) {
 		topic := &Topic{Partitions: 6, Bytes: 1000, Config: map[string]string{"cleanup.policy": "delete", "retention.bytes": limit}}
 		if got := topic.mayExpire(t.Context(), nil, sample{}, Target{}); got != want {
 			t.Errorf("with retention.bytes=%s, mayExpire is %t", limit, got)
+		}
+	}
+}
+
+func TestRecordsOfUnknownAgeMayExpire(t *testing.T) {
+	ended, cancel := context.WithCancel(t.Context())
+	cancel() // so the frame cannot be read
+	for limit, want := range map[string]bool{"1000": true, "-1": false} {
+		topic := &Topic{Config: map[string]string{"cleanup.policy": "delete", "retention.ms": limit}}
+		if got := topic.mayExpire(ended, new(archive.Archive), sample{bytes: 1}, Target{}); got != want {
+			t.Errorf("with retention.ms=%s, mayExpire is %t", limit, got)
 		}
 	}
 }

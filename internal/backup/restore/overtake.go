@@ -32,10 +32,15 @@ func (t *Topic) mayExpire(ctx context.Context, a *archive.Archive, first sample,
 	if t.ExpiredBytes > 0 || limit >= 0 && t.Bytes > limit {
 		return true
 	}
-	if first.bytes == 0 { // there are no records
+	if first.bytes == 0 || t.retention(kafkaconfig.RetentionMs, target) < 0 {
 		return false
 	}
-	return slices.ContainsFunc(first.batches(ctx, a), func(b kafkawire.Batch) bool { return t.hasExpired(b.MaxTimestamp(), target) })
+
+	batches := first.batches(ctx, a)
+	if len(batches) == 0 { // the frame cannot be read now, so the age of its records is unknown
+		return true
+	}
+	return slices.ContainsFunc(batches, func(b kafkawire.Batch) bool { return t.hasExpired(b.MaxTimestamp(), target) })
 }
 
 // hasExpired reports whether retention.ms lets records with this timestamp be deleted.
